@@ -36,6 +36,7 @@ mod notifications;
 mod ports;
 mod problems;
 mod protection;
+mod repos;
 mod retry;
 mod routes;
 mod ssh;
@@ -90,6 +91,10 @@ pub use monitoring::UsageQuery;
 pub use node::{JoinToken, NodeDetail, NodeLoad, NodeSummary, TaskState};
 pub use problems::{ProblemQuery, ProblemReport};
 pub use protection::ProtectOptions;
+pub use repos::{ConfiguredRepo, RepoOptions, SyncOptions};
+// For the nodes, which read manifests from commits.
+#[doc(hidden)]
+pub use manifest::file_system;
 pub use ssh::{InvalidSshDestination, SshDestination};
 pub use status_view::StatusView;
 pub use tasks::{CreatedTask, TaskOptions};

@@ -272,7 +272,8 @@ impl deploy_server::Deploy for FakeCluster {
         let name = r.get_ref().deployment.clone();
         self.answer(&r, format!("history {name}"), |t| {
             let name = deployment(t, &name)?.name.clone();
-            Ok(HistoryResponse { revisions: t.history.get(&name).cloned().unwrap_or_default() })
+            let revisions = t.history.get(&name).cloned().unwrap_or_default();
+            Ok(HistoryResponse { revisions, ..HistoryResponse::default() })
         })
     }
 }

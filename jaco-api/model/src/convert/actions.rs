@@ -1,6 +1,6 @@
 //! Converts the actions of operators, and remedies.
 
-use super::{InvalidMessage, parse};
+use super::{InvalidMessage, parse, parse_all};
 use crate::{
     model::{DeploymentName, NodeName, OperatorAction, Remedy},
     pb,
@@ -69,6 +69,16 @@ impl From<OperatorAction> for pb::OperatorAction {
             Action::ChangeSetting { key, value } => {
                 Self { value, ..of_name("change_setting", key.as_str()) }
             }
+            Action::SyncRepo { repo, deployment, allow, force } => Self {
+                deployment: deployment.map(String::from).unwrap_or_default(),
+                allow: allow.iter().map(ToString::to_string).collect(),
+                force,
+                ..of_name("sync_repo", repo.as_str())
+            },
+            Action::ShowRepo { repo } => of_name("show_repo", repo.as_str()),
+            Action::ShowBuildLog { repo, deployment } => {
+                Self { name: repo.into(), ..of_deployment("show_build_log", &deployment) }
+            }
             Action::RenewCertificate { domain } => of_name("renew_certificate", domain.as_str()),
             Action::ImportCertificate { domain } => of_name("import_certificate", domain.as_str()),
         }
@@ -127,6 +137,16 @@ impl TryFrom<pb::OperatorAction> for OperatorAction {
             "remove_copy" => Self::RemoveCopy { copy: name.into() },
             "drill" => Self::Drill { deployment: deployment()? },
             "change_setting" => Self::ChangeSetting { key: name, value: message.value },
+            "sync_repo" => Self::SyncRepo {
+                repo: parse("name", &name)?,
+                deployment: (!message.deployment.is_empty()).then(deployment).transpose()?,
+                allow: parse_all("allow", &message.allow)?,
+                force: message.force,
+            },
+            "show_repo" => Self::ShowRepo { repo: parse("name", &name)? },
+            "show_build_log" => {
+                Self::ShowBuildLog { repo: parse("name", &name)?, deployment: deployment()? }
+            }
             "renew_certificate" => Self::RenewCertificate { domain: name },
             "import_certificate" => Self::ImportCertificate { domain: name },
             _ => {

@@ -22,6 +22,7 @@ mod monitoring;
 mod network;
 mod registry;
 mod replica;
+mod repos;
 mod resource;
 mod route;
 #[cfg(feature = "grpc")]

@@ -75,6 +75,12 @@ subcodes! {
     DownloadIncomplete = "download_incomplete" in TransferFailed;
     /// A route from Traefik labels has no port in its labels, its compose file or its image.
     RoutePortUnknown = "route_port_unknown" in ValidationFailed;
+    /// The cluster follows no Git repository with this name.
+    RepoNotFound = "repo_not_found" in ValidationFailed;
+    /// A Git repository or its branch cannot be read.
+    RepoUnreadable = "repo_unreadable" in ValidationFailed;
+    /// An image could not be built from a commit.
+    BuildFailed = "build_failed" in ValidationFailed;
 }
 
 impl fmt::Display for ErrorSubcode {

@@ -102,6 +102,8 @@ features! {
         DownloadBudget,
         /// The cluster can have a floating address, DNS records that follow its nodes, and witnesses.
         Edge,
+        /// The cluster can deploy from Git repositories.
+        Repos,
         /// The state records where backups are and which data they cover, and nodes test new targets.
         Exposure,
         /// Restores load dumps and combine several backups, and the leader runs drills.

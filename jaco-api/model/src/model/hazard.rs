@@ -38,6 +38,8 @@ pub enum Hazard {
     VolumeLeftOut,
     /// A volume from the trash would replace one that was created since.
     VolumeReplaced,
+    /// A commit would take a service's data away from it. For an apply by hand, this is a warning.
+    VolumeDetached,
 }
 
 impl Hazard {
@@ -52,6 +54,7 @@ impl Hazard {
         Self::ProtectionWeakened,
         Self::VolumeLeftOut,
         Self::VolumeReplaced,
+        Self::VolumeDetached,
     ];
 
     /// Returns the stable name, as `--allow` takes it.
@@ -67,6 +70,7 @@ impl Hazard {
             Self::ProtectionWeakened => "protection-weakened",
             Self::VolumeLeftOut => "volume-left-out",
             Self::VolumeReplaced => "volume-replaced",
+            Self::VolumeDetached => "volume-detached",
         }
     }
 

@@ -139,6 +139,10 @@ name! {
     DeploymentName, "deployment name", |w, s| dns_label(w, s, 40)
 }
 name! {
+    /// Name of a Git repository in the cluster: a DNS label of at most 40 characters.
+    RepoName, "repository name", |w, s| dns_label(w, s, 40)
+}
+name! {
     /// Name of a service inside its deployment, as Compose allows it, at most 63 characters.
     ServiceName, "service name", |w, s| compose_name(w, s, 63)
 }

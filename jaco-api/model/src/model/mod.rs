@@ -43,6 +43,7 @@ mod platform;
 mod preview;
 mod registry;
 mod replica;
+mod repos;
 mod resource;
 mod route;
 mod sealed;
@@ -114,7 +115,7 @@ pub use frontend::{Backend, FrontPort, FrontRoute, Frontends};
 pub use hazard::{Hazard, UnknownHazard};
 pub use ids::{
     ClusterId, DeploymentName, Digest, FileName, Identity, InvalidName, NetworkName, NodeId,
-    NodeName, ReplicaId, ServiceName, Slot, VolumeName,
+    NodeName, ReplicaId, RepoName, ServiceName, Slot, VolumeName,
 };
 pub use images::pruned::{PrunedImage, PrunedNode};
 pub use images::{
@@ -152,6 +153,9 @@ pub use platform::{canonical_architecture, runs_on};
 pub use preview::PreviewSpec;
 pub use registry::{RegistryLogin, RegistryPath};
 pub use replica::{Preparation, Replica, ReplicaEvent, Volume};
+#[doc(hidden)]
+pub use repos::{BUILDER_LABEL, CommitState, CommitStatus, WEBHOOK_PREFIX, repo_not_found};
+pub use repos::{BuildLog, Forge, GitCommit, RepoStatus, StackState, StackStatus};
 pub use resource::{PortSummary, VolumeSummary};
 pub use route::{
     ForwardAuth, HeaderChanges, HeaderRules, Hidden, LOGIN_URL_PLACEHOLDER, NO_ROUTE_TIMEOUT,

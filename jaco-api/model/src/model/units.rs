@@ -45,6 +45,22 @@ pub fn bytes(n: u64) -> String {
     }
 }
 
+/// Parses a size such as `512m`, `2GB` or `2 GiB`. All units are powers of 1,024.
+#[doc(hidden)]
+#[must_use]
+pub fn parse_bytes(text: &str) -> Option<u64> {
+    let text = text.trim().to_ascii_lowercase();
+    let number = text.trim_end_matches(char::is_alphabetic);
+    let unit = match &text[number.len()..] {
+        "" | "b" => 1,
+        "k" | "kb" | "kib" => 1 << 10,
+        "m" | "mb" | "mib" => 1 << 20,
+        "g" | "gb" | "gib" => 1 << 30,
+        _ => return None,
+    };
+    number.trim_end().parse::<u64>().ok()?.checked_mul(unit)
+}
+
 /// Formats a number with at most two decimals, and fewer as it grows.
 #[must_use]
 pub fn number(value: f32) -> String {

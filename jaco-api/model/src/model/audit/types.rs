@@ -185,6 +185,12 @@ audit_types! {
         FloatingAddressMove = "floating_address_move",
         /// The DNS records that follow the nodes were changed.
         DnsRecordsChange = "dns_records_change",
+        /// A Git repository was added or changed.
+        RepoSet = "repo_set",
+        /// A Git repository was removed.
+        RepoRemove = "repo_remove",
+        /// An operator accepted the hazards of a commit, or forced it to be applied.
+        CommitApprove = "commit_approve",
         /// A one-off task was started.
         TaskStart = "task_start",
         /// A one-off task was stopped.

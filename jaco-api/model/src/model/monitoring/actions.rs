@@ -1,10 +1,10 @@
 //! The commands that JACO advises operators to run.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{CopyId, DeploymentName, Hazard, NodeName, ServiceName, VolumeId};
+use crate::model::{CopyId, DeploymentName, Hazard, NodeName, RepoName, ServiceName, VolumeId};
 
 /// A command of `jaco`, with its arguments. It displays as a line that can be pasted into a shell.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,6 +77,17 @@ pub enum OperatorAction {
     ImportCertificate { domain: String },
     /// Changes a setting of the cluster.
     ChangeSetting { key: String, value: String },
+    /// Shows a Git repository and its stacks.
+    ShowRepo { repo: RepoName },
+    /// Shows the output of a deployment's last build.
+    ShowBuildLog { repo: RepoName, deployment: DeploymentName },
+    /// Polls a Git repository, and tries its commits again.
+    SyncRepo {
+        repo: RepoName,
+        deployment: Option<DeploymentName>,
+        allow: BTreeSet<Hazard>,
+        force: bool,
+    },
 }
 
 impl OperatorAction {
@@ -89,6 +100,8 @@ impl OperatorAction {
                 | Self::ShowLogs { .. }
                 | Self::Explain { .. }
                 | Self::ShowCluster
+                | Self::ShowRepo { .. }
+                | Self::ShowBuildLog { .. }
                 | Self::InspectNode { .. }
                 | Self::Diagnose { .. }
                 | Self::ListCopies
@@ -150,6 +163,18 @@ impl fmt::Display for OperatorAction {
             Self::Drill { deployment } => write!(f, "protect --drill {deployment}"),
             Self::ChangeSetting { key, value } => {
                 write!(f, "cluster set {} {}", quote(key), quote(value))
+            }
+            Self::ShowRepo { repo } => write!(f, "repo show {repo}"),
+            Self::ShowBuildLog { repo, deployment } => write!(f, "repo logs {repo} {deployment}"),
+            Self::SyncRepo { repo, deployment, allow, force } => {
+                write!(f, "repo sync {repo}")?;
+                if let Some(deployment) = deployment {
+                    write!(f, " {deployment}")?;
+                }
+                for hazard in allow {
+                    write!(f, " --allow {hazard}")?;
+                }
+                f.write_str(if *force { " --force" } else { "" })
             }
             Self::RenewCertificate { domain } => write!(f, "cert renew {}", quote(domain)),
             Self::ImportCertificate { domain } => {

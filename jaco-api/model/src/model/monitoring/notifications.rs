@@ -137,6 +137,9 @@ pub struct DeployNotice {
     pub author: String,
     /// The URLs of its routes.
     pub urls: Vec<String>,
+    /// The commit from which it comes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<crate::model::GitCommit>,
 }
 
 /// A message in the queue of a target. A problem is stored as 0.1.2 stores it.

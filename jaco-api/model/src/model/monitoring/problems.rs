@@ -53,6 +53,8 @@ named_enum! {
         FloatingAddress = "floating_address",
         /// The DNS records do not follow the nodes, or would not after a failure.
         DnsRecords = "dns_records",
+        /// A Git repository cannot be read, or one of its commits is not deployed.
+        Repository = "repository",
     }
 }
 

@@ -55,6 +55,12 @@ impl ProblemSubject {
             ("clock", _) => ProblemSubject::Clock(name.parse().ok()?),
             ("drain", _) => ProblemSubject::Drain(name.parse().ok()?),
             ("maintenance", _) => ProblemSubject::Maintenance(name.parse().ok()?),
+            ("repo", _) => ProblemSubject::Repo(name.parse().ok()?),
+            ("forge", _) => ProblemSubject::CommitStatuses(name.parse().ok()?),
+            ("stack", _) => {
+                let (repo, label) = name.split_once('/')?;
+                ProblemSubject::Stack { repo: repo.parse().ok()?, label: label.to_owned() }
+            }
             ("traefik", _) => ProblemSubject::LabelRoutes(name.parse().ok()?),
             _ => return None,
         })

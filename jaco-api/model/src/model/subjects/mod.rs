@@ -8,7 +8,8 @@ mod compat;
 use std::fmt;
 
 use super::{
-    DeploymentName, NetworkName, NodeName, ReplicaId, ServiceName, TransferId, VolumeId, VolumeName,
+    DeploymentName, NetworkName, NodeName, ReplicaId, RepoName, ServiceName, TransferId, VolumeId,
+    VolumeName,
 };
 
 /// The subject of a [`ClusterProblem`](super::ClusterProblem). It displays as the problem's id.
@@ -83,6 +84,17 @@ pub enum ProblemSubject {
     FloatingAddress,
     /// The DNS records that follow the nodes.
     DnsRecords,
+    /// A Git repository.
+    Repo(RepoName),
+    /// The reports to the forge of a Git repository.
+    CommitStatuses(RepoName),
+    /// A directory of a Git repository.
+    Stack {
+        /// The repository.
+        repo: RepoName,
+        /// Its [label](super::StackStatus::label).
+        label: String,
+    },
 }
 
 impl ProblemSubject {
@@ -101,6 +113,9 @@ impl fmt::Display for ProblemSubject {
             Self::ClusterBackup => write!(f, "cluster/backup"),
             Self::FloatingAddress => write!(f, "cluster/floating-address"),
             Self::DnsRecords => write!(f, "cluster/dns-records"),
+            Self::Repo(repo) => write!(f, "repo/{repo}"),
+            Self::CommitStatuses(repo) => write!(f, "forge/{repo}"),
+            Self::Stack { repo, label } => write!(f, "stack/{repo}/{label}"),
             Self::Node(node) => write!(f, "node/{node}"),
             Self::Disk(node) => write!(f, "disk/{node}"),
             Self::Rollout(deployment) => write!(f, "rollout/{deployment}"),

@@ -358,6 +358,38 @@ pub struct RelayServing {
     pub domain: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayPollRepo {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// True if the caller waits for the result, and failed commits are tried again.
+    #[prost(bool, tag = "2")]
+    pub is_manual: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayPolledRepo {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayBuild {
+    #[prost(string, tag = "1")]
+    pub repo: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "2")]
+    pub preview_branch: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "3")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub commit: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "5")]
+    pub services: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RelayBuiltImages {
+    /// By service.
+    #[prost(btree_map = "string, string", tag = "1")]
+    pub images: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RelaySurveyAddress {
     #[prost(string, tag = "1")]
     pub address: ::prost::alloc::string::String,
@@ -2779,6 +2811,74 @@ pub mod relay_client {
             req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "SyncRecords"));
             self.inner.unary(req, path, codec).await
         }
+        /// Makes the leader poll a Git repository. Since 0.1.3, like the next two.
+        pub async fn poll_repo(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayPollRepo>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayPolledRepo>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/jaco.v1.Relay/PollRepo");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "PollRepo"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Builds images from a commit, which the receiver fetches itself. The build ends with the call.
+        pub async fn build_images(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayBuild>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayBuiltImages>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Relay/BuildImages",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "BuildImages"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the output of the receiver's last build for a deployment.
+        pub async fn read_build_log(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BuildLogRequest>,
+        ) -> std::result::Result<tonic::Response<super::BuildLog>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Relay/ReadBuildLog",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Relay", "ReadBuildLog"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Returns the status of scheduled backups. Only the leader knows the reason of a failure.
         pub async fn backup_schedule(
             &mut self,
@@ -3488,6 +3588,24 @@ pub mod relay_server {
             &self,
             request: tonic::Request<super::RelayRecords>,
         ) -> std::result::Result<tonic::Response<super::RelayRecords>, tonic::Status>;
+        /// Makes the leader poll a Git repository. Since 0.1.3, like the next two.
+        async fn poll_repo(
+            &self,
+            request: tonic::Request<super::RelayPollRepo>,
+        ) -> std::result::Result<tonic::Response<super::RelayPolledRepo>, tonic::Status>;
+        /// Builds images from a commit, which the receiver fetches itself. The build ends with the call.
+        async fn build_images(
+            &self,
+            request: tonic::Request<super::RelayBuild>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayBuiltImages>,
+            tonic::Status,
+        >;
+        /// Returns the output of the receiver's last build for a deployment.
+        async fn read_build_log(
+            &self,
+            request: tonic::Request<super::BuildLogRequest>,
+        ) -> std::result::Result<tonic::Response<super::BuildLog>, tonic::Status>;
         /// Returns the status of scheduled backups. Only the leader knows the reason of a failure.
         async fn backup_schedule(
             &self,
@@ -4670,6 +4788,135 @@ pub mod relay_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SyncRecordsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/PollRepo" => {
+                    #[allow(non_camel_case_types)]
+                    struct PollRepoSvc<T: Relay>(pub Arc<T>);
+                    impl<T: Relay> tonic::server::UnaryService<super::RelayPollRepo>
+                    for PollRepoSvc<T> {
+                        type Response = super::RelayPolledRepo;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayPollRepo>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::poll_repo(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PollRepoSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/BuildImages" => {
+                    #[allow(non_camel_case_types)]
+                    struct BuildImagesSvc<T: Relay>(pub Arc<T>);
+                    impl<T: Relay> tonic::server::UnaryService<super::RelayBuild>
+                    for BuildImagesSvc<T> {
+                        type Response = super::RelayBuiltImages;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayBuild>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::build_images(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BuildImagesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/ReadBuildLog" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadBuildLogSvc<T: Relay>(pub Arc<T>);
+                    impl<T: Relay> tonic::server::UnaryService<super::BuildLogRequest>
+                    for ReadBuildLogSvc<T> {
+                        type Response = super::BuildLog;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BuildLogRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::read_build_log(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadBuildLogSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -5873,6 +6120,12 @@ pub struct Snapshot {
     /// The floating address, the DNS records and the witnesses as JSON; empty if nothing is recorded.
     #[prost(bytes = "vec", tag = "86")]
     pub edge: ::prost::alloc::vec::Vec<u8>,
+    /// The Git repositories as JSON, by name.
+    #[prost(btree_map = "string, bytes", tag = "87")]
+    pub repos: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::vec::Vec<u8>,
+    >,
 }
 /// The setting `traefik_config`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6352,6 +6605,9 @@ pub struct RevisionRow {
     /// Since 0.1.3: digest of the `traefik_config` with which its labels were translated.
     #[prost(bytes = "vec", optional, tag = "10")]
     pub translated_with: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// Since 0.1.3: the commit from which its content comes, as JSON.
+    #[prost(bytes = "vec", optional, tag = "11")]
+    pub commit: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicaRow {
@@ -6700,7 +6956,7 @@ pub struct LogEntry {
     /// Numbers below 16 are reserved for the fields above.
     #[prost(
         oneof = "log_entry::Command",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69"
     )]
     pub command: ::core::option::Option<log_entry::Command>,
 }
@@ -6816,6 +7072,8 @@ pub mod log_entry {
         SetTraefikConfig(super::SetTraefikConfig),
         #[prost(message, tag = "68")]
         UpdateEdge(super::UpdateEdge),
+        #[prost(message, tag = "69")]
+        UpdateRepo(super::UpdateRepo),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7052,6 +7310,9 @@ pub struct ApplyWithVolumes {
     /// Digest of the `traefik_config` with which its labels were translated; absent without such routes.
     #[prost(bytes = "vec", optional, tag = "7")]
     pub translated_with: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// Since 0.1.3: the commit of a repository from which the manifest comes, as JSON.
+    #[prost(bytes = "vec", optional, tag = "8")]
+    pub source: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 /// Creates a one-off task.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7591,6 +7852,15 @@ pub mod report_standby {
 pub struct UpdateEdge {
     /// As JSON.
     #[prost(bytes = "vec", tag = "1")]
+    pub change: ::prost::alloc::vec::Vec<u8>,
+}
+/// Changes a Git repository, or records the progress of its commits.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpdateRepo {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// As JSON.
+    #[prost(bytes = "vec", tag = "2")]
     pub change: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

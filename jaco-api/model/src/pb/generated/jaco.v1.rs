@@ -3920,6 +3920,764 @@ pub mod contents_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConfigureRepoRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// True if the repository must not exist yet, false if it must exist.
+    #[prost(bool, tag = "2")]
+    pub is_new: bool,
+    #[prost(message, optional, tag = "3")]
+    pub options: ::core::option::Option<RepoOptions>,
+    #[prost(string, tag = "4")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ConfigureRepoResponse {
+    #[prost(message, optional, tag = "1")]
+    pub repo: ::core::option::Option<RepoStatus>,
+    /// Present if this request has created it.
+    #[prost(string, optional, tag = "2")]
+    pub webhook_secret: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The options of `jaco repo add`. An absent field keeps its value, and an empty one resets it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RepoOptions {
+    #[prost(string, optional, tag = "1")]
+    pub url: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "2")]
+    pub branch: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "3")]
+    pub paths: ::core::option::Option<repo_options::Texts>,
+    /// The contents of env files.
+    #[prost(message, optional, tag = "4")]
+    pub variables: ::core::option::Option<repo_options::Texts>,
+    #[prost(string, optional, tag = "5")]
+    pub username: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "6")]
+    pub token: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "7")]
+    pub ca_pem: ::core::option::Option<::prost::alloc::string::String>,
+    /// The fingerprint of the SSH host key, `SHA256:…`.
+    #[prost(string, optional, tag = "8")]
+    pub host_key: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, optional, tag = "9")]
+    pub insecure: ::core::option::Option<bool>,
+    #[prost(uint64, optional, tag = "10")]
+    pub max_bytes: ::core::option::Option<u64>,
+    #[prost(message, optional, tag = "11")]
+    pub deployments: ::core::option::Option<repo_options::Texts>,
+    #[prost(bool, optional, tag = "12")]
+    pub allow_privileged: ::core::option::Option<bool>,
+    #[prost(bool, optional, tag = "13")]
+    pub allow_builds: ::core::option::Option<bool>,
+    #[prost(message, optional, tag = "14")]
+    pub previews: ::core::option::Option<repo_options::Texts>,
+    #[prost(message, optional, tag = "15")]
+    pub preview_paths: ::core::option::Option<repo_options::Texts>,
+    #[prost(message, optional, tag = "16")]
+    pub preview_variables: ::core::option::Option<repo_options::Texts>,
+    #[prost(bool, optional, tag = "17")]
+    pub preview_data: ::core::option::Option<bool>,
+    #[prost(bool, optional, tag = "18")]
+    pub preview_secrets: ::core::option::Option<bool>,
+    /// `github`, `gitlab`, `gitea` or `none`.
+    #[prost(string, optional, tag = "19")]
+    pub forge: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "20")]
+    pub forge_url: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "21")]
+    pub sops_key: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "22")]
+    pub new_deploy_key: bool,
+    #[prost(bool, tag = "23")]
+    pub new_webhook_secret: bool,
+}
+/// Nested message and enum types in `RepoOptions`.
+pub mod repo_options {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Texts {
+        #[prost(string, repeated, tag = "1")]
+        pub values: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoveRepoRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoveRepoResponse {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListReposRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListReposResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub repos: ::prost::alloc::vec::Vec<RepoStatus>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SyncRepoRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Limits `allow` and `force`.
+    #[prost(string, optional, tag = "2")]
+    pub deployment: ::core::option::Option<::prost::alloc::string::String>,
+    /// Accepts these hazards for the commits that wait because of them.
+    #[prost(string, repeated, tag = "3")]
+    pub allow: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Applies the newest commit even if it has been applied before.
+    #[prost(bool, tag = "4")]
+    pub force: bool,
+    #[prost(string, tag = "5")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GitCommit {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub author: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub subject: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RepoStatus {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub url: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub branch: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    pub commit: ::core::option::Option<GitCommit>,
+    #[prost(string, optional, tag = "5")]
+    pub problem: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "6")]
+    pub deploy_key: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "7")]
+    pub host_key: ::core::option::Option<::prost::alloc::string::String>,
+    /// The options that are set, without secret values.
+    #[prost(btree_map = "string, string", tag = "8")]
+    pub options: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(message, repeated, tag = "9")]
+    pub stacks: ::prost::alloc::vec::Vec<StackStatus>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StackStatus {
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "2")]
+    pub preview_branch: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "3")]
+    pub deployment: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "4")]
+    pub state: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "5")]
+    pub commit: ::core::option::Option<GitCommit>,
+    #[prost(message, optional, tag = "6")]
+    pub active_commit: ::core::option::Option<GitCommit>,
+    #[prost(string, optional, tag = "7")]
+    pub reason: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "8")]
+    pub hazards: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "9")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "10")]
+    pub builder: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BuildLogRequest {
+    #[prost(string, tag = "1")]
+    pub deployment: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BuildLog {
+    #[prost(message, optional, tag = "1")]
+    pub commit: ::core::option::Option<GitCommit>,
+    #[prost(uint64, tag = "2")]
+    pub started_at: u64,
+    #[prost(uint64, tag = "3")]
+    pub dropped_lines: u64,
+    #[prost(string, repeated, tag = "4")]
+    pub lines: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "5")]
+    pub is_running: bool,
+}
+/// Generated client implementations.
+#[cfg(feature = "grpc")]
+pub mod repos_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct ReposClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl<T> ReposClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ReposClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ReposClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Adds a repository, or changes one.
+        pub async fn configure(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ConfigureRepoRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ConfigureRepoResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/jaco.v1.Repos/Configure");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Repos", "Configure"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stops following a repository. Its deployments keep running.
+        pub async fn remove(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RemoveRepoRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RemoveRepoResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/jaco.v1.Repos/Remove");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Repos", "Remove"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn list(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListReposRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListReposResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/jaco.v1.Repos/List");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Repos", "List"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Polls a repository now. Returns when its commits have been applied or refused.
+        pub async fn sync(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SyncRepoRequest>,
+        ) -> std::result::Result<tonic::Response<super::RepoStatus>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/jaco.v1.Repos/Sync");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Repos", "Sync"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the output of a deployment's last build.
+        pub async fn read_build_log(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BuildLogRequest>,
+        ) -> std::result::Result<tonic::Response<super::BuildLog>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Repos/ReadBuildLog",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Repos", "ReadBuildLog"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(all(feature = "grpc", feature = "node"))]
+pub mod repos_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ReposServer.
+    #[async_trait]
+    pub trait Repos: std::marker::Send + std::marker::Sync + 'static {
+        /// Adds a repository, or changes one.
+        async fn configure(
+            &self,
+            request: tonic::Request<super::ConfigureRepoRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ConfigureRepoResponse>,
+            tonic::Status,
+        >;
+        /// Stops following a repository. Its deployments keep running.
+        async fn remove(
+            &self,
+            request: tonic::Request<super::RemoveRepoRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RemoveRepoResponse>,
+            tonic::Status,
+        >;
+        async fn list(
+            &self,
+            request: tonic::Request<super::ListReposRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListReposResponse>,
+            tonic::Status,
+        >;
+        /// Polls a repository now. Returns when its commits have been applied or refused.
+        async fn sync(
+            &self,
+            request: tonic::Request<super::SyncRepoRequest>,
+        ) -> std::result::Result<tonic::Response<super::RepoStatus>, tonic::Status>;
+        /// Returns the output of a deployment's last build.
+        async fn read_build_log(
+            &self,
+            request: tonic::Request<super::BuildLogRequest>,
+        ) -> std::result::Result<tonic::Response<super::BuildLog>, tonic::Status>;
+    }
+    #[derive(Debug)]
+    pub struct ReposServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ReposServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ReposServer<T>
+    where
+        T: Repos,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/jaco.v1.Repos/Configure" => {
+                    #[allow(non_camel_case_types)]
+                    struct ConfigureSvc<T: Repos>(pub Arc<T>);
+                    impl<
+                        T: Repos,
+                    > tonic::server::UnaryService<super::ConfigureRepoRequest>
+                    for ConfigureSvc<T> {
+                        type Response = super::ConfigureRepoResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ConfigureRepoRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Repos>::configure(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ConfigureSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Repos/Remove" => {
+                    #[allow(non_camel_case_types)]
+                    struct RemoveSvc<T: Repos>(pub Arc<T>);
+                    impl<T: Repos> tonic::server::UnaryService<super::RemoveRepoRequest>
+                    for RemoveSvc<T> {
+                        type Response = super::RemoveRepoResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RemoveRepoRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Repos>::remove(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RemoveSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Repos/List" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSvc<T: Repos>(pub Arc<T>);
+                    impl<T: Repos> tonic::server::UnaryService<super::ListReposRequest>
+                    for ListSvc<T> {
+                        type Response = super::ListReposResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListReposRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Repos>::list(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Repos/Sync" => {
+                    #[allow(non_camel_case_types)]
+                    struct SyncSvc<T: Repos>(pub Arc<T>);
+                    impl<T: Repos> tonic::server::UnaryService<super::SyncRepoRequest>
+                    for SyncSvc<T> {
+                        type Response = super::RepoStatus;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SyncRepoRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Repos>::sync(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SyncSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Repos/ReadBuildLog" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadBuildLogSvc<T: Repos>(pub Arc<T>);
+                    impl<T: Repos> tonic::server::UnaryService<super::BuildLogRequest>
+                    for ReadBuildLogSvc<T> {
+                        type Response = super::BuildLog;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BuildLogRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Repos>::read_build_log(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadBuildLogSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ReposServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "jaco.v1.Repos";
+    impl<T> tonic::server::NamedService for ReposServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// The documents after the client has replaced variables and merged env files.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ApplyRequest {
@@ -4097,6 +4855,9 @@ pub struct HistoryRequest {
 pub struct HistoryResponse {
     #[prost(message, repeated, tag = "1")]
     pub revisions: ::prost::alloc::vec::Vec<RevisionSummary>,
+    /// Since 0.1.3: the commits from which revisions come, by revision.
+    #[prost(btree_map = "uint64, message", tag = "2")]
+    pub commits: ::prost::alloc::collections::BTreeMap<u64, GitCommit>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RevisionSummary {
@@ -8122,7 +8883,7 @@ pub struct OperatorAction {
     pub service: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "4")]
     pub node: ::core::option::Option<::prost::alloc::string::String>,
-    /// A volume, a copy, a domain, a notification target, a setting, or what is explained.
+    /// A volume, a copy, a domain, a notification target, a setting, a repository, or what is explained.
     #[prost(string, tag = "5")]
     pub name: ::prost::alloc::string::String,
     #[prost(uint64, tag = "6")]
@@ -8133,6 +8894,10 @@ pub struct OperatorAction {
     pub builds: bool,
     #[prost(string, tag = "9")]
     pub value: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "10")]
+    pub allow: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "11")]
+    pub force: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Remedy {
