@@ -24,6 +24,7 @@ const PUBLISHED: &[&str] = &[
     "jaco-s3",
     "jaco-volumes",
     "jaco-monitoring",
+    "jaco-git",
     "jaco-state",
     "jaco-raft",
     "jaco-control",

@@ -25,6 +25,7 @@ const NEEDED: &[(&str, &str)] = &[
 
 /// The programs that only tests need.
 const TEST_PROGRAMS: &[(&str, &str)] = &[
+    ("git", "git"),
     ("pebble", "pebble"),
     ("rpm", "rpm"),
     ("rsync", "rsync"),

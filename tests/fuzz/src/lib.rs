@@ -10,6 +10,7 @@ mod backup;
 mod configuration;
 mod dashboard;
 mod disk;
+mod git;
 mod manifest;
 mod messages;
 mod repository;
@@ -33,6 +34,7 @@ pub const TARGETS: &[Target] = &[
     ("dns", jaco_net::testing::fuzzing::dns),
     ("doctor", jaco_net::testing::fuzzing::doctor),
     ("dotenv", texts::dotenv),
+    ("git", git::read),
     ("interpolation", texts::interpolation),
     ("jaco_yaml", manifest::jaco_yaml),
     ("jacod_yaml", configuration::daemon),
