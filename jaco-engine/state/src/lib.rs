@@ -5,6 +5,7 @@ pub mod assignment;
 pub mod command;
 pub mod edge;
 pub mod registry_login;
+pub mod repos;
 pub mod restore;
 pub mod scheduler;
 pub mod seal;

@@ -68,6 +68,8 @@ pub fn begin_incarnation(
     tx.forget_copies(|copy| copy.role == CopyRole::Temporary);
     tx.forget_tombstones(|_| true);
     tx.edit_edge().suspend();
+    // Newer commits may not fit the restored data, and the original cluster may still deploy them.
+    tx.edit_repos(|repo| !std::mem::replace(&mut repo.is_suspended, true));
     // The only member must be able to run the applications.
     tx.edit_edge().witnesses.remove(&host.name);
     add_member(&mut tx, id, &host.name, &host.facts);

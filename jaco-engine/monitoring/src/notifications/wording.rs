@@ -95,6 +95,7 @@ fn describe_end(Notification { at, problem, .. }: &Notification) -> Description 
 
 fn describe_deploy(notice: &DeployNotice) -> Description {
     let mut lines = vec![format!("By: {}", notice.author)];
+    lines.extend(notice.commit.as_ref().map(|commit| format!("Commit: {commit}")));
     lines.extend(notice.urls.iter().map(|url| shorten(url, MAX_REMEDY_BYTES)));
     let title = format!("Deployed revision {} of {}", notice.revision, notice.deployment);
     (title, lines, Urgency::GoodNews)

@@ -11,8 +11,7 @@ use jaco_model::{
 };
 
 use super::{
-    cron, delete::can_remove_left_volumes, rejection::Rejection, traefik,
-    volumes::records::name_volumes,
+    cron, delete::can_remove_left_volumes, rejection::Rejection, volumes::records::name_volumes,
 };
 use crate::state::{
     RevisionContent, State, StoredRevision, StoredService, Transaction, was_rolled_back,
@@ -174,7 +173,10 @@ pub(super) fn put_revision(
     let former = tx.view().stored_revision(&deployment.name, deployment.revision).cloned();
     cron::update_schedules(&mut deployment, former.as_deref(), &content.services, tx.at());
     let mut revision = StoredRevision::new(number, origin, tx.actor().clone(), tx.at(), content);
-    revision.translated_with = traefik::inherit_translation(tx.view(), &deployment, origin);
+    if let Some(original) = find_original(tx.view(), &deployment, origin) {
+        revision.translated_with = original.translated_with;
+        revision.commit.clone_from(&original.commit);
+    }
     if tx.view().supports(Feature::AccessRules) {
         tx.put_owners(tx.view().contested_owners(&deployment.name, &revision));
     }
@@ -183,6 +185,20 @@ pub(super) fn put_revision(
     tx.put_deployment(Deployment { revision: number, last_revision: number, ..deployment });
     name_volumes(tx, &name);
     number
+}
+
+/// Returns the revision from which a new one copies its content.
+fn find_original<'a>(
+    state: &'a State,
+    deployment: &Deployment,
+    origin: RevisionOrigin,
+) -> Option<&'a Arc<StoredRevision>> {
+    let number = match origin {
+        RevisionOrigin::Apply => return None,
+        RevisionOrigin::Rollback(number) | RevisionOrigin::AutoRollback(number) => number,
+        RevisionOrigin::Scale => deployment.revision,
+    };
+    state.stored_revision(&deployment.name, number)
 }
 
 /// Returns the rollout for a change that leaves a stopped deployment stopped. Its last replicas may still run, but nothing

@@ -25,6 +25,7 @@ mod placing;
 mod reconcile;
 mod rejection;
 mod report;
+mod repos;
 mod restart;
 mod rollback;
 mod rollout;
@@ -67,6 +68,7 @@ pub use modes::UpdateMode;
 pub use monitoring::{ProblemChange, UpdateMonitoring};
 pub use node::{LabelNode, RemoveNode, SetAvailability, UpdateNode};
 pub use reconcile::{Action, Reconcile, RolloutEnd};
+pub use repos::{CommitSource, RepoChange, SyncStep, UpdateRepo};
 pub use restart::RestartDeployment;
 pub use rollback::RollbackDeployment;
 pub use scale::ScaleDeployment;
@@ -248,6 +250,8 @@ commands! {
     SetTraefikConfig(SetTraefikConfig),
     /// Changes the floating address, the DNS records or the witnesses.
     UpdateEdge(Box<UpdateEdge>),
+    /// Changes a Git repository, or records the progress of its commits.
+    UpdateRepo(Box<UpdateRepo>),
 }
 
 /// The result of applying a command.

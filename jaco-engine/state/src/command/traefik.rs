@@ -2,13 +2,13 @@
 
 use jaco_model::{
     convert::InvalidMessage,
-    model::{AuditKind, Deployment, DeploymentName, Digest, RevisionOrigin},
+    model::{AuditKind, DeploymentName, Digest},
     pb,
 };
 
 use super::{Outcome, rejection::Rejection};
 use crate::state::{
-    State, StoredRevision, StoredTraefikConfig, Transaction, payload,
+    StoredRevision, StoredTraefikConfig, Transaction, payload,
     row::{Row, optional},
 };
 
@@ -47,20 +47,6 @@ pub(super) fn record_translation(
     let mut revision = StoredRevision::clone(active);
     revision.translated_with = translated_with;
     tx.put_revision(name, revision);
-}
-
-/// Returns the `traefik_config` of the revision from which a new one copies its routes.
-pub(super) fn inherit_translation(
-    state: &State,
-    deployment: &Deployment,
-    origin: RevisionOrigin,
-) -> Option<Digest> {
-    let source = match origin {
-        RevisionOrigin::Apply => return None,
-        RevisionOrigin::Rollback(number) | RevisionOrigin::AutoRollback(number) => number,
-        RevisionOrigin::Scale => deployment.revision,
-    };
-    state.stored_revision(&deployment.name, source)?.translated_with
 }
 
 impl Row for SetTraefikConfig {

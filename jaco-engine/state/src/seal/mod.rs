@@ -38,6 +38,8 @@ pub const LOG_TAIL: &str = "log-tail";
 pub const NOTIFICATION: &str = "notification";
 /// Context of the setting `traefik_config`.
 pub const TRAEFIK_CONFIG: &str = "traefik-config";
+/// Context of the credentials, keys and variables of a Git repository.
+pub const REPO: &str = "repo";
 
 /// An error of sealing or opening a value, or of storing a key.
 #[derive(Debug, thiserror::Error)]

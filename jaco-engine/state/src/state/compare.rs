@@ -44,6 +44,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         protections,
         monitoring,
         edge,
+        repos,
         modes,
         data_losses,
         inventoried_nodes,
@@ -94,6 +95,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         && is_same(transfers, &other.transfers)
         && *monitoring == other.monitoring
         && *edge == other.edge
+        && is_same(repos, &other.repos)
         && is_same(modes, &other.modes)
         && is_same(copies, &other.copies)
         && is_same(volume_backups, &other.volume_backups)

@@ -112,6 +112,7 @@ pub fn has_same_content(one: &StoredRevision, other: &StoredRevision) -> bool {
         acme_email,
         undone: _,
         translated_with: _,
+        commit: _,
         released: _,
     } = one;
     let has_service = |(name, service): (&ServiceName, &StoredService)| {

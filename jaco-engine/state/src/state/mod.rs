@@ -24,6 +24,7 @@ mod modes;
 mod monitoring;
 mod node_names;
 mod owners;
+mod repos;
 mod revision;
 mod rollout;
 pub mod row;
@@ -46,8 +47,8 @@ use ipnet::IpNet;
 use jaco_model::model::{
     AccessSettings, AuditEvent, BackupSettings, ClusterId, Deployment, DeploymentName, Digest,
     Domain, FileId, Identity, JoinToken, NamedFile, NetworkName, Node, NodeId, NodeName,
-    OperatorToken, Protocol, Replica, ReplicaEvent, ReplicaId, Sealed, ServiceName, Settings,
-    StoredCertificate, Subnet, SubnetKey, Timestamp, VirtualAddress, VirtualAddressKey,
+    OperatorToken, Protocol, Replica, ReplicaEvent, ReplicaId, RepoName, Sealed, ServiceName,
+    Settings, StoredCertificate, Subnet, SubnetKey, Timestamp, VirtualAddress, VirtualAddressKey,
     VolumeBackupStatus, VolumeCopy, VolumeTransfer,
 };
 
@@ -68,6 +69,10 @@ pub use monitoring::{
 };
 pub(crate) use owners::list_claims;
 pub use owners::{ResourceUsers, covers};
+pub use repos::{
+    AppliedCommit, BranchRecord, BuildRecord, CommitApproval, Intervention, RefusalKind,
+    RepoSettings, StackFingerprint, StackKey, StackProgress, StackRecord, StoredRepo,
+};
 pub(crate) use revision::{RevisionContent, UndoneUpdate};
 pub use revision::{StoredRevision, StoredService};
 pub use rollout::{RolloutFloor, rollout_floor};
@@ -183,6 +188,8 @@ pub struct State {
     pub(crate) monitoring: Arc<MonitoringState>,
     /// The floating address, the DNS records and the witnesses.
     pub(crate) edge: Arc<EdgeState>,
+    /// The Git repositories from which the cluster deploys.
+    pub(crate) repos: Table<RepoName, StoredRepo>,
     /// The deployments that are in maintenance or are previews.
     pub(crate) modes: Table<DeploymentName, DeploymentMode>,
     /// Data that operators have given up, by service.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use jaco_model::model::{
-    Actor, Digest, NetworkName, NetworkSpec, RevisionOrigin, RouteDefinition, ServiceDefinition,
-    ServiceName, Timestamp, VolumeName, VolumeSpec,
+    Actor, Digest, GitCommit, NetworkName, NetworkSpec, RevisionOrigin, RouteDefinition,
+    ServiceDefinition, ServiceName, Timestamp, VolumeName, VolumeSpec,
 };
 
 use super::compat::{ReleasedRevision, ReleasedService};
@@ -57,6 +57,8 @@ pub struct StoredRevision {
     pub routes: Vec<RouteDefinition>,
     /// Email address of the ACME account for its certificates; absent means the cluster's.
     pub acme_email: Option<String>,
+    /// The commit from which its content comes.
+    pub commit: Option<GitCommit>,
     /// The update that this automatic rollback has undone, until the next apply.
     pub(crate) undone: Option<UndoneUpdate>,
     /// Digest of the `traefik_config` with which its labels were translated, if it has such routes.
@@ -92,6 +94,7 @@ impl StoredRevision {
             volumes,
             routes,
             acme_email,
+            commit: None,
             undone: None,
             translated_with: None,
             released,

@@ -129,6 +129,7 @@ fn full() -> State {
     let access = s.state.access_settings.with("shared_resources", "network:proxy").unwrap();
     s.state.access_settings = Arc::new(access);
     Arc::make_mut(&mut s.state.edge).records.insert([192, 0, 2, 1].into());
+    s.state.repos.put(name("infra"), Arc::new(crate::repos::tests::create_repo()));
     s.state.traefik_config = Some(Arc::new(crate::testing::builders::traefik_config("http: {}")));
     s.state
 }

@@ -16,6 +16,7 @@ mod node;
 pub mod problems;
 mod protection;
 mod replica;
+pub mod repos;
 mod resource;
 mod serving;
 #[cfg(test)]

@@ -19,6 +19,7 @@ const DECIDING: &[&str] = &[
     "jaco-backup/s3/src/signature.rs",
     "jaco-engine/state/src/command",
     "jaco-engine/state/src/edge",
+    "jaco-engine/state/src/repos",
     "jaco-engine/state/src/state",
     "jaco-engine/state/src/scheduler",
     "jaco-engine/state/src/assignment",

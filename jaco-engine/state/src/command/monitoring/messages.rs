@@ -119,6 +119,7 @@ pub(super) fn announce_deploy(tx: &mut Transaction<'_>, name: &DeploymentName, n
         deployment: name.clone(),
         revision: number,
         author: revision.actor.identity.to_string(),
+        commit: revision.commit.clone(),
         urls: revision.routes.iter().take(MAX_URLS).map(|route| route.url()).collect(),
     };
     let state = tx.edit_monitoring();

@@ -183,6 +183,11 @@ fn commands() -> Vec<Command> {
             basis: Digest::of(b"basis"),
             inactive: Some(crate::testing::builders::inactive_services()),
             translated_with: Some(Digest::of(b"traefik")),
+            source: Some(crate::command::CommitSource {
+                repo: name("infra"),
+                version: 7,
+                key: crate::state::StackKey { preview: None, path: ".".to_owned() },
+            }),
         })),
         Command::CreateTask(Box::new(crate::command::CreateTask {
             deployment: deployment(),
@@ -256,6 +261,11 @@ fn commands() -> Vec<Command> {
             config: Some(crate::testing::builders::traefik_config("http: {}")),
         }),
         crate::command::UpdateEdge::Report(NodeId(3), Default::default()).into(),
+        crate::command::UpdateRepo {
+            name: name("infra"),
+            change: crate::command::RepoChange::Resume,
+        }
+        .into(),
         Command::StopTask(crate::command::StopTask { replica: name("shop.web.run.1") }),
         Command::RecordVolumes(RecordVolumes {
             node: NodeId(3),
@@ -435,10 +445,11 @@ fn commands() -> Vec<Command> {
             Command::ReportStandby(_) => 66,
             Command::SetTraefikConfig(_) => 67,
             Command::UpdateEdge(_) => 68,
+            Command::UpdateRepo(_) => 69,
             Command::Tick(_) => 60,
         })
         .collect();
-    assert_eq!(kinds.len(), 52, "one of each command");
+    assert_eq!(kinds.len(), 53, "one of each command");
     all
 }
 

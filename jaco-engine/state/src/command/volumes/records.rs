@@ -52,6 +52,8 @@ pub struct ApplyWithVolumes {
     pub preview: Option<PreviewSpec>,
     /// Digest of the `traefik_config` with which its labels were translated, if it has such routes.
     pub translated_with: Option<Digest>,
+    /// The stack of a Git repository from which the manifest comes.
+    pub source: Option<crate::command::CommitSource>,
 }
 
 /// Records what a node has found out about its volumes.
@@ -103,6 +105,9 @@ impl ApplyWithVolumes {
             );
             return Err(Rejection::conflict(message).with(STORAGE_CHANGED, true));
         }
+        if let Some(source) = &self.source {
+            source.check(tx.view(), &self.apply.deployment)?;
+        }
         renew_lease(tx, &self.apply.deployment, self.preview.as_ref())?;
         for record in &self.volumes {
             check_node(tx.view(), record.volume.node)?;
@@ -111,6 +116,10 @@ impl ApplyWithVolumes {
         let outcome = self.apply.apply(tx)?;
         tx.put_inactive_services(&self.apply.deployment, self.inactive.clone());
         record_translation(tx, &self.apply.deployment, self.translated_with);
+        match &self.source {
+            Some(source) => source.record(tx, &self.apply.deployment)?,
+            None => crate::command::repos::release_orphan(tx, &self.apply.deployment),
+        }
         for record in &self.volumes {
             select(tx, record);
         }
@@ -443,6 +452,7 @@ impl Row for ApplyWithVolumes {
             basis: self.basis.0.to_vec(),
             inactive: self.inactive.as_ref().map(Row::write),
             preview: self.preview.as_ref().map(json),
+            source: self.source.as_ref().map(json),
             translated_with: self.translated_with.map(|digest| digest.0.to_vec()),
         }
     }
@@ -454,6 +464,7 @@ impl Row for ApplyWithVolumes {
             basis: digest("basis", &m.basis)?,
             inactive: optional(m.inactive)?,
             preview: m.preview.map(|spec| from_json("preview", &spec)).transpose()?,
+            source: m.source.map(|source| from_json("source", &source)).transpose()?,
             translated_with: m
                 .translated_with
                 .map(|bytes| digest("translated_with", &bytes))

@@ -24,8 +24,8 @@ use std::{
 
 use jaco_model::model::{
     AccessSettings, Actor, Availability, BackupSettings, BlockCount, Deployment, DeploymentName,
-    Digest, FileId, JoinToken, NamedFile, Node, NodeId, OperatorToken, ResourceName, Sealed,
-    Settings, Timestamp,
+    Digest, FileId, JoinToken, NamedFile, Node, NodeId, OperatorToken, RepoName, ResourceName,
+    Sealed, Settings, Timestamp,
 };
 
 use super::{ClosedListeners, Cluster, RetiredToken, State, Table};
@@ -141,6 +141,24 @@ impl<'a> Transaction<'a> {
     /// Returns the floating address, the DNS records and the witnesses for a change.
     pub(crate) fn edit_edge(&mut self) -> &mut super::EdgeState {
         Arc::make_mut(&mut self.state.edge)
+    }
+
+    /// Adds, replaces or removes a Git repository.
+    pub(crate) fn put_repo(&mut self, name: &RepoName, repo: Option<super::StoredRepo>) {
+        match repo {
+            Some(repo) => self.state.repos.put(name.clone(), Arc::new(repo)),
+            None => self.state.repos.remove(name),
+        };
+    }
+
+    /// Edits all Git repositories. `change` returns whether it has changed one.
+    pub(crate) fn edit_repos(&mut self, change: impl Fn(&mut super::StoredRepo) -> bool) {
+        for (name, repo) in self.state.repos.clone().iter() {
+            let mut repo = super::StoredRepo::clone(repo);
+            if change(&mut repo) {
+                self.put_repo(name, Some(repo));
+            }
+        }
     }
 
     /// Replaces the setting `traefik_config`.

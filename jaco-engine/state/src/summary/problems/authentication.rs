@@ -73,7 +73,7 @@ fn explain_absence(
             Some((format!("{subject} is stopped; `jaco start {owner}` starts it"), explain.into()))
         }
         _ => {
-            let apply = OperatorAction::Apply { deployment, builds: false };
+            let apply = super::repos::choose_apply(state, &deployment, false);
             Some((format!("{subject} does not exist"), Remedy::new(apply, "creates it")))
         }
     }

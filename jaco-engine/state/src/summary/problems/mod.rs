@@ -12,6 +12,7 @@ mod entrances;
 mod nodes;
 mod records;
 mod replicas;
+mod repos;
 mod rollouts;
 mod schedules;
 mod services;
@@ -194,6 +195,7 @@ pub fn find_symptoms(state: &State, now: Timestamp) -> Vec<Symptom> {
     all.extend(cluster::check_certificates(state, now));
     all.extend(cluster::check_targets(state));
     all.extend(edge::check_edge(state, now));
+    all.extend(repos::check_repos(state, now));
     all.extend(volumes::check_volumes(state, now));
     all.extend(volumes::check_drills(state));
 
@@ -206,7 +208,7 @@ pub fn find_symptoms(state: &State, now: Timestamp) -> Vec<Symptom> {
     // Nobody depends on a preview, so its problems are never critical.
     for Symptom { problem, .. } in &mut all {
         let is_preview = |name| state.preview(name).is_some();
-        problem.is_preview =
+        problem.is_preview |=
             !problem.deployments.is_empty() && problem.deployments.iter().all(is_preview);
         problem.is_critical &= !problem.is_preview;
     }

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use jaco_model::model::{
     ClusterProblem, DeploymentName, DeploymentPhase, DeploymentState, Intent, Mode, Node,
-    NodeCondition, ProblemKind, ProblemSubject, RolloutPhase, ServiceName, Timestamp,
+    NodeCondition, ProblemKind, ProblemSubject, RolloutPhase, ServiceName, StackState, Timestamp,
 };
 
 use super::Symptom;
@@ -74,6 +74,18 @@ pub(super) fn assess_subject(state: &State, subject: &ProblemSubject) -> Subject
             Some(row) => SubjectHealth::unless_pending(row.certificate.is_none()),
             None => SubjectHealth::Gone,
         },
+        Subject::Repo(name) | Subject::CommitStatuses(name) if state.repo(name).is_none() => {
+            SubjectHealth::Gone
+        }
+        Subject::Stack { repo, label } => {
+            let stacks = state.repo(repo).map(|own| summary::repos::describe_stacks(state, own));
+            let stack = stacks.into_iter().flatten().find(|stack| stack.label() == *label);
+            match stack.map(|stack| stack.state) {
+                Some(StackState::Queued | StackState::Building) => SubjectHealth::Unknown,
+                Some(_) => SubjectHealth::Healthy,
+                None => SubjectHealth::Gone,
+            }
+        }
         Subject::FloatingAddress if state.edge().settings.floating_address.is_none() => {
             SubjectHealth::Gone
         }

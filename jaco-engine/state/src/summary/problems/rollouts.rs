@@ -10,7 +10,7 @@ use jaco_model::{
     },
 };
 
-use super::{Symptom, services::DeploymentCheck};
+use super::{Symptom, repos::choose_apply, services::DeploymentCheck};
 use crate::state::{StoredService, UndoneUpdate, list_weakened_addresses, was_rolled_back};
 
 /// The time for which a rollout that was rolled back stays a problem.
@@ -118,7 +118,11 @@ impl DeploymentCheck<'_> {
     ) -> Symptom {
         let name = &self.row.name;
         let subject = ProblemSubject::Rollout(name.clone());
-        let title = format!("Revision {revision} of {name} {verdict}");
+        let mut title = format!("Revision {revision} of {name} {verdict}");
+        let stored = self.state.stored_revision(name, revision);
+        if let Some(commit) = stored.and_then(|own| own.commit.as_ref()) {
+            title.push_str(&format!(": {commit}"));
+        }
         // The code of an error is for scripts.
         let cause = reason.replace(&format!("{}: ", ErrorCode::ContainerExited), "");
         let logs = OperatorAction::ShowLogs { deployment: name.clone(), service: None };
@@ -157,10 +161,7 @@ impl DeploymentCheck<'_> {
         // An image that no node has may be one that only a build delivers.
         let builds =
             self.state.replicas_of(&self.row.name).any(|own| own.observed.pull_failures > 0);
-        Some(Remedy::new(
-            OperatorAction::Apply { deployment: self.row.name.clone(), builds },
-            effect,
-        ))
+        Some(Remedy::new(choose_apply(self.state, &self.row.name, builds), effect))
     }
 
     /// Advises a rollback for a problem that has begun just after an update. If it concerns
