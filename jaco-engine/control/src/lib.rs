@@ -6,6 +6,7 @@ pub mod backup;
 pub mod contents;
 pub mod control;
 pub mod mount_table;
+pub mod repos;
 pub mod rpc;
 
 use jaco_durable as durable;

@@ -19,7 +19,9 @@ use prost::Message as _;
 use super::{
     ImagePorts, StorageFacts, dumps, file,
     gate::{self, Effect, Proposal},
-    guards, open_definition, permit_change, proxy_options, reach, sealing, shared,
+    guards, open_definition, permit_change, proxy_options, reach,
+    repos::CommitApply,
+    sealing, shared,
     traefik::open_traefik_config,
     volumes::{StorageChoice, without_kept_paths},
 };
@@ -48,6 +50,8 @@ pub struct AdmittedManifest {
     preview: Option<PreviewSpec>,
     /// Digest of the `traefik_config` with which its labels were translated, if it has such routes.
     translated_with: Option<Digest>,
+    /// The commit from which it comes.
+    commit: Option<CommitApply>,
 }
 
 impl AdmittedManifest {
@@ -63,9 +67,14 @@ impl AdmittedManifest {
                 inactive: self.inactive,
                 preview: self.preview,
                 translated_with: self.translated_with,
+                source: self.commit.map(|commit| commit.source),
             })),
             None => Command::from(self.command),
         }
+    }
+    /// Returns whether it comes from a commit that no operator has forced.
+    pub(crate) fn is_unattended(&self) -> bool {
+        self.commit.as_ref().is_some_and(|commit| !commit.is_forced)
     }
     /// Fails as the state machine would, for example if another deployment has one of the ports.
     pub(crate) fn rehearse(&self, state: &State, at: Timestamp) -> Result<(), ApiError> {
@@ -308,6 +317,7 @@ impl<'a> RequestedManifest<'a> {
             inactive: None,
             preview: self.storage.preview.clone().map(|preview| preview.spec),
             translated_with: records_translation.then_some(self.traefik_digest),
+            commit: facts.commit.clone(),
         })
     }
 }

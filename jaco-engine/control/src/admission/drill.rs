@@ -132,6 +132,7 @@ impl DrillCopy {
             aliases: BTreeMap::new(),
             inactive: None,
             translated_with: None,
+            source: None,
             preview: Some(self.spec),
         }))
     }

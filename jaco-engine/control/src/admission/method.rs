@@ -51,6 +51,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         // The role depends on the action: the handler checks the request.
         | ("jaco.v1.Troubleshooting", "DryRun")
         | ("jaco.v1.Routes", "Inspect")
+        | ("jaco.v1.Repos", "List" | "ReadBuildLog")
         | ("jaco.v1.BackupSchedule" | "jaco.v1.Edge", "Status")
         | ("jaco.v1.Token", "List") => of(Need::Operator(Role::Viewer)),
         // Viewers may not do a dry run either: it may decrypt documents.
@@ -65,6 +66,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.VolumeRecovery", "Start" | "ChangeBackup")
         | ("jaco.v1.DeploymentModes", "SetMaintenance" | "ReservePreview")
         | ("jaco.v1.Troubleshooting", "Silence")
+        | ("jaco.v1.Repos", "Sync")
         | ("jaco.v1.Tasks", "Create" | "Stop")
         | ("jaco.v1.Exec", "Run" | "Path" | "CopyOut" | "CopyIn" | "Forward") => {
             of(Need::Operator(Role::Deployer))
@@ -74,6 +76,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.Nodes", "Label" | "RotateMeshKey")
         | ("jaco.v1.Notifications", "Add" | "List" | "Test" | "Remove")
         | ("jaco.v1.Backups", "Take")
+        | ("jaco.v1.Repos", "Configure" | "Remove")
         | ("jaco.v1.Upgrades", "Status" | "Change")
         | ("jaco.v1.Images", "Prune")
         | ("jaco.v1.Files", "Set" | "Delete")

@@ -23,6 +23,7 @@ mod paths;
 mod permit;
 mod proxy_options;
 mod reach;
+pub(crate) mod repos;
 mod rollback_target;
 mod sealing;
 mod setting;

@@ -82,6 +82,12 @@ impl Membership {
         self.submitter.submit(self.actor(who), request_id, command).boxed().await
     }
 
+    /// Returns whether a caller repeats a request that has been applied.
+    pub(crate) fn has_applied(&self, who: &Principal, request_id: &str) -> Result<bool, ApiError> {
+        let request_id = scope_request_id(who, request_id)?;
+        Ok(request_id.is_some_and(|id| self.state.newest().remembered(&id).is_some()))
+    }
+
     /// Fails as [`Self::submit`] would fail now, and changes nothing.
     pub(crate) fn rehearse(
         &self,
@@ -214,6 +220,12 @@ impl Api {
     pub(crate) fn monitoring(&self) -> Result<Arc<dyn super::OwnMonitoring>, ApiError> {
         self.containers.monitoring().ok_or_else(|| {
             ApiError::new(ErrorCode::Internal, format!("node {} has no monitoring", self.node))
+        })
+    }
+
+    pub(crate) fn repos(&self) -> Result<Arc<crate::repos::NodeRepos>, ApiError> {
+        self.containers.repos().ok_or_else(|| {
+            ApiError::new(ErrorCode::NodeUnreachable, format!("node {} is starting", self.node))
         })
     }
 

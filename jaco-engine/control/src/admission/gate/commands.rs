@@ -59,6 +59,8 @@ pub(crate) fn permit_command(
         Command::CreateTask(_) | Command::StopTask(_) => Ok(()),
         // The owners of the volumes are checked when a transfer is planned.
         Command::StartTransfer(_) | Command::AdvanceTransfer(_) | Command::RemoveCopy(_) => Ok(()),
+        // Each commit passes the gate as an apply, with the permissions of its repository.
+        Command::UpdateRepo(_) => Ok(()),
         Command::InitCluster(_)
         | Command::RecordBackupChange(_)
         | Command::PurgeVolumes(_)

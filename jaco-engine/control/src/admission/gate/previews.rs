@@ -50,6 +50,12 @@ pub(in crate::admission) fn review_preview(
             (Resource::File(id), Owner::Deployments(globs))
                 if globs.is_empty() && id.kind == FileKind::Secret =>
             {
+                if facts.commit.as_ref().is_some_and(|commit| commit.withholds_secrets) {
+                    return refuse(
+                        format!("the preview of a branch cannot use {}", found.resource),
+                        "assign it with `jaco secret set --deployments`, or pass `--preview-secrets`",
+                    );
+                }
                 let hint = "`jaco secret set --deployments` limits who may use it".to_owned();
                 warnings.push(Diagnostic::of_cluster(
                     format!("the preview can read {}", found.resource),

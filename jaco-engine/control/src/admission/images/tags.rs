@@ -145,6 +145,8 @@ impl AdmittedManifest {
     ) -> BTreeMap<TaggedImage, TagUse> {
         let known = all_references(in_force);
         let images = self.document.services.values().flat_map(|(_, spec)| tags_of(spec));
+        // A commit restarts only what it changes, so the tags that it keeps also keep their builds.
+        let images = images.filter(|image| !(self.is_unattended() && known.contains_key(image)));
         let with_use = images.map(|image| {
             let references = known.get(&image).cloned().unwrap_or_default();
             let digests = references.iter().filter_map(|own| Some(own.split_once('@')?.1));

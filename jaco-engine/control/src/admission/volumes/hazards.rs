@@ -63,6 +63,7 @@ impl StorageChoice<'_> {
         self.warnings.extend(writers.find_hazards(self.facts.inventories.as_ref()));
 
         self.check_project(document);
+        self.check_renamed_deployment(document);
         self.check_changed_storage(document, &accesses, &previous);
 
         for (service, (schedule, _)) in &document.services {
@@ -72,7 +73,8 @@ impl StorageChoice<'_> {
                 && let Some(warning) =
                     warn_about_more_writers(self.state, service, before, schedule.replicas)
             {
-                self.warnings.push(warning);
+                let hint = warning.hint.unwrap_or_default();
+                self.warn_or_block(Hazard::VolumeShared, warning.message, hint);
             }
         }
     }
@@ -294,7 +296,12 @@ impl StorageChoice<'_> {
             .state
             .deployment(name)
             .is_some_and(|d| !matches!(d.phase, DeploymentPhase::Deleting { .. }));
-        if !stays || !self.facts.named_after_directory {
+        // A repository knows its deployments, but a new directory may have any name.
+        let (may_be_another, origin) = match &self.facts.commit {
+            Some(commit) => (commit.takes_over, "which this repository has not created"),
+            None => (self.facts.named_after_directory, "whose name comes from the directory"),
+        };
+        if !stays || !may_be_another {
             return;
         }
         let Some(in_force) = self.in_force else { return };
@@ -316,12 +323,35 @@ impl StorageChoice<'_> {
             return;
         };
         let message = format!(
-            "the deployment {name}, whose name comes from the directory, \
-             has none of this file's {lacking}; {} would be removed",
+            "the deployment {name}, {origin}, has none of this file's {lacking}; {} would be removed",
             list_names(removed)
         );
         let hint = "if this is another project, give it a `name` in the compose file".to_owned();
         self.report(Hazard::ProjectReplaced.to_warning(message, hint));
+    }
+
+    /// Checks that a commit does not replace a deployment by an empty one with another name.
+    fn check_renamed_deployment(&mut self, document: &DeploymentDefinition) {
+        let state = self.state;
+        let Some(source) = self.facts.commit.as_ref().map(|commit| &commit.source) else { return };
+        let Some(repo) = state.repo(&source.repo) else { return };
+        if self.in_force.is_some() || source.key.preview.is_some() {
+            return;
+        }
+
+        for orphan in repo.applied.keys().filter(|name| repo.find_stack(name).is_none()) {
+            let has_data = |name| {
+                state.active_service(orphan, name).is_some_and(|own| own.schedule.has_data())
+            };
+            if document.services.keys().any(has_data) {
+                let message = format!(
+                    "{} seems to replace {orphan}, and would start without the data of {orphan}",
+                    self.deployment
+                );
+                let hint = format!("to keep the deployment, name it {orphan} in its manifest");
+                self.report(Hazard::VolumeDetached.to_warning(message, hint));
+            }
+        }
     }
 
     /// Warns where a service finds other data at a path than before.
@@ -363,8 +393,13 @@ impl StorageChoice<'_> {
                     && original(in_force, old)
                         .is_some_and(|name| Some(name) == original(document, new))
             });
+            // A database does not find its files at another path. An operator would notice that.
+            let may_move = self.facts.commit.is_none();
             let is_kept = |new: &DataAccess<'_>| {
-                new.service == service && new.overlaps(old) && new.path == old.path
+                new.service == service
+                    && new.overlaps(old)
+                    && new.path == old.path
+                    && (may_move || new.mount.target == *target)
             };
             if is_recreated
                 || accesses.iter().any(is_kept)
@@ -377,7 +412,8 @@ impl StorageChoice<'_> {
             let now = successor
                 .map(|new| format!(", but {}", self.describe_access(document, new)))
                 .unwrap_or_default();
-            self.warn(
+            self.warn_or_block(
+                Hazard::VolumeDetached,
                 format!("{service} no longer has {id} at {target}{now}"),
                 "the data stays where it is, and `jaco rollback` returns to it",
             );
@@ -407,7 +443,8 @@ impl StorageChoice<'_> {
                 accesses.iter().any(|new| *new.service == service && new.mount.target == path);
             if is_covered || !document.services.contains_key(&service) {
                 let hint = "`jaco volume list` shows the volume, and `jaco rollback` returns to it";
-                self.warn(
+                self.warn_or_block(
+                    Hazard::VolumeDetached,
                     format!("the data of {service} at {path} stays behind in an anonymous volume"),
                     hint,
                 );

@@ -62,6 +62,8 @@ pub(crate) struct StorageFacts {
     pub(crate) compose_project: String,
     /// True if the deployment has its name only from a directory.
     pub(crate) named_after_directory: bool,
+    /// The commit from which the manifest comes.
+    pub(crate) commit: Option<super::repos::CommitApply>,
 }
 
 /// The choice of storage for one apply.
@@ -167,6 +169,15 @@ impl<'a> StorageChoice<'a> {
 
     fn warn(&mut self, message: String, hint: impl Into<String>) {
         self.report(Diagnostic::of_data(message, Some(hint.into())));
+    }
+
+    /// Warns an operator who applies by hand. Nobody watches the apply of a commit, so it must wait.
+    fn warn_or_block(&mut self, hazard: Hazard, message: String, hint: impl Into<String>) {
+        if self.facts.commit.is_some() {
+            self.report(hazard.to_warning(message, hint.into()));
+        } else {
+            self.warn(message, hint);
+        }
     }
 
     fn report(&mut self, warning: Diagnostic) {

@@ -15,7 +15,7 @@ use super::{closed_ports, host_paths, jobs, revision};
 use crate::{
     admission::{
         self, AdmittedManifest, ImagePorts, RequestedManifest, RouteImage, StorageFacts,
-        TagMeaning, TagMeanings, VolumeQuery,
+        TagMeaning, TagMeanings, VolumeQuery, repos::CommitApply,
     },
     command::STORAGE_CHANGED,
     rpc::{
@@ -79,13 +79,15 @@ pub(in crate::rpc) async fn apply(
     api: &Api,
     who: &Principal,
     message: pb::ApplyRequest,
+    commit: Option<&CommitApply>,
 ) -> Result<pb::ApplyResponse, ApiError> {
     let allowed = AllowedHazards::parse(&message.allow)?;
     let mut known = ImageFacts::default();
     let mut attempt = 1;
     loop {
         let (membership, state) = api.state()?;
-        match try_apply(api, &membership, who, &message, &allowed, &mut known).boxed().await {
+        match try_apply(api, &membership, who, &message, commit, &allowed, &mut known).boxed().await
+        {
             Ok(ApplyAttempt::Finished(response)) => return Ok(response),
             Ok(ApplyAttempt::NeedsImages { images, .. }) if message.announce_fetches => {
                 let names = images.iter().map(|image| admission::unpin(&image.reference));
@@ -124,6 +126,7 @@ async fn try_apply(
     membership: &Membership,
     who: &Principal,
     message: &pb::ApplyRequest,
+    commit: Option<&CommitApply>,
     allowed: &AllowedHazards,
     known: &mut ImageFacts,
 ) -> Result<ApplyAttempt, ApiError> {
@@ -134,6 +137,7 @@ async fn try_apply(
     let mut facts = StorageFacts {
         compose_project: message.compose_project.clone(),
         named_after_directory: message.named_after_directory,
+        commit: commit.cloned(),
         ..collect_facts(api, membership, who, &requested).await
     };
     let state = membership.state.newest();
@@ -152,6 +156,9 @@ async fn try_apply(
 
     let resolved = known.tags.clone();
     let (state, tags) = pin_images(api, membership, who, &mut admitted, resolved).boxed().await;
+    if admitted.is_unattended() {
+        refuse_missing_images(&admitted.warnings)?;
+    }
     let platforms = images::find_platforms(api, &state, &tags, admitted.built_images()).await;
     admitted.record_platforms(&state, &platforms)?;
     let paths = admitted.host_paths();
@@ -173,6 +180,13 @@ async fn try_apply(
     admitted
         .warnings
         .extend(closed_ports::find_hazards(api, who, &deployment, &state, &after).boxed().await);
+    if let Some(repo) = state.find_repo_of(&deployment)
+        && commit.is_none()
+    {
+        let message = format!("{deployment} is deployed from repository {repo}");
+        let hint = "this apply holds until a commit changes the deployment".to_owned();
+        admitted.warnings.push(Diagnostic::of_cluster(message, Some(hint)));
+    }
     let mut answer = pb::ApplyResponse {
         deployment: deployment.to_string(),
         warnings: admitted.warnings.iter().cloned().map(Into::into).collect(),
@@ -202,7 +216,12 @@ async fn try_apply(
             images::pin_build(api, &state, build).await?;
         }
     }
-    let outcome = membership.submit(who, &message.request_id, admitted.into_command()).await?;
+    let command = admitted.into_command();
+    // A refused commit is tried again and again, which must not fill the log.
+    if commit.is_some() {
+        membership.rehearse(who, command.clone(), api.clock.now())?;
+    }
+    let outcome = membership.submit(who, &message.request_id, command).await?;
     (answer.revision, answer.changed) = revision(&outcome)?;
     if allowed.0.contains(&Hazard::JobInterrupted) {
         jobs::interrupt(membership, who, &deployment).await?;
@@ -211,6 +230,15 @@ async fn try_apply(
         .warnings
         .extend(jobs::warn_about_waits(&membership.state.newest(), &deployment).map(Into::into));
     Ok(ApplyAttempt::Finished(answer))
+}
+
+/// Keeps a commit waiting whose image a pipeline may not have pushed yet. A failed rollout would
+/// not be tried again.
+fn refuse_missing_images(warnings: &[Diagnostic]) -> Result<(), ApiError> {
+    let Some(image) = warnings.iter().find_map(Diagnostic::missing_image) else { return Ok(()) };
+    let message = format!("neither its registry nor a node provides the image {image}");
+    let hint = "push it, or check its name and `jaco registry login`";
+    Err(ApiError::new(ErrorCode::ImagePullFailed, message).with("hint", hint))
 }
 
 /// Asks the nodes for their volumes, and lists the sent directories, if the manifest needs that.
@@ -263,7 +291,7 @@ async fn pin_images(
     };
     let state = membership.state.newest();
     let tagged = admitted.tagged_images(in_force(&state).as_ref());
-    if tagged.is_empty() {
+    if tagged.is_empty() && !admitted.is_unattended() {
         return (state, TagMeanings::new());
     }
     let tags = match resolved {

@@ -39,7 +39,8 @@ impl deploy_server::Deploy for DeployService {
         request: Request<pb::ApplyRequest>,
     ) -> Result<Response<pb::ApplyResponse>, Status> {
         let who = caller(&request)?;
-        let answer = apply::apply(&self.0, &who, request.into_inner()).await?;
+        let commit = super::transport::gate::find_commit(&request);
+        let answer = apply::apply(&self.0, &who, request.into_inner(), commit.as_ref()).await?;
         Ok(Response::new(answer))
     }
 
@@ -171,7 +172,9 @@ impl deploy_server::Deploy for DeployService {
         let row = state.deployment(&deployment).ok_or_else(|| missing(&deployment))?;
         let revisions = state.stored_revisions(&deployment).rev();
         let revisions = revisions.map(|r| summarize(r, r.number == row.revision)).collect();
-        Ok(Response::new(pb::HistoryResponse { revisions }))
+        let stored = state.stored_revisions(&deployment);
+        let commits = stored.filter_map(|own| Some((own.number, own.commit.clone()?.into())));
+        Ok(Response::new(pb::HistoryResponse { revisions, commits: commits.collect() }))
     }
 }
 

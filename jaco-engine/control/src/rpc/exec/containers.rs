@@ -191,6 +191,12 @@ pub trait Containers: Send + Sync {
         None
     }
 
+    /// Returns the part of the node that deploys from Git repositories, while it is a member.
+    #[doc(hidden)]
+    fn repos(&self) -> Option<Arc<crate::repos::NodeRepos>> {
+        None
+    }
+
     /// Returns the node's history, and its way to send notifications.
     fn monitoring(&self) -> Option<Arc<dyn crate::rpc::OwnMonitoring>> {
         None

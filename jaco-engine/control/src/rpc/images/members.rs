@@ -77,6 +77,11 @@ pub(super) async fn ask(
     ImageSearch { found: answers.into_iter().filter_map(|(_, found)| found).collect(), silent }
 }
 
+/// Returns whether a node that responds has an image.
+pub(crate) async fn is_on_any_node(api: &Api, state: &State, name: &str) -> bool {
+    !ask(api, state.servers().cloned().collect(), name, "").await.found.is_empty()
+}
+
 async fn find_on(
     api: &Api,
     node: &Arc<Node>,

@@ -44,7 +44,7 @@ use crate::{
     admission::{self, VisibleDeployments},
     command::{Command, RecordAudit},
 };
-pub(crate) use members::pin_build;
+pub(crate) use members::{is_on_any_node, pin_build};
 
 /// Maximum size of a message. That with the configuration of an image is the largest.
 pub(super) const MAX_MESSAGE_BYTES: usize = 16 << 20;

@@ -23,7 +23,7 @@ use crate::{
         tasks,
         volumes::{inventories, protection::choose_drilled, transfers::TransferService},
     },
-    state::State,
+    state::{CommitApproval, State},
 };
 
 /// The effort that a dry run may take.
@@ -88,7 +88,8 @@ impl<'a> DryRun<'a> {
 
     fn permit_inspection(&self, action: &OperatorAction) -> Result<(), ApiError> {
         match action {
-            OperatorAction::ShowLogs { deployment, .. } => {
+            OperatorAction::ShowLogs { deployment, .. }
+            | OperatorAction::ShowBuildLog { deployment, .. } => {
                 admission::permit_read(self.who, deployment)
             }
             OperatorAction::Diagnose { .. } => admission::diagnose(self.who, true),
@@ -179,6 +180,13 @@ impl<'a> DryRun<'a> {
             // The rest of these depends on files or images that only the real call has.
             Action::Apply { deployment, .. } => {
                 admission::permit_reapply(state, who, &self.membership.keyring, deployment)?;
+                return Ok(Vec::new());
+            }
+            Action::SyncRepo { repo, deployment, allow, force } => {
+                let repo = admission::repos::find_visible(state, who, repo)?;
+                let approval = CommitApproval { hazards: allow.clone(), is_forced: *force };
+                admission::repos::resume(who, repo)?;
+                admission::repos::approve(who, repo, deployment.as_ref(), &approval)?;
                 return Ok(Vec::new());
             }
             Action::ImportCertificate { .. } | Action::PruneImages { .. } => {

@@ -52,7 +52,7 @@ pub(super) fn header(actor: &Actor, replica: &ReplicaId, container: &str) -> pb:
 }
 
 /// Converts the error of a call to another node: returns the error of the node itself, or that it does not answer.
-pub(super) fn relayed(node: &NodeName, status: Status) -> ApiError {
+pub(crate) fn relayed(node: &NodeName, status: Status) -> ApiError {
     if !status.details().is_empty() {
         return ApiError::from(status);
     }

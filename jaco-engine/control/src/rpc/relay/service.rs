@@ -409,6 +409,32 @@ impl relay_server::Relay for RelayService {
         Ok(Response::new(edge::survey_address(&self.0, request.get_ref()).await?))
     }
 
+    async fn poll_repo(
+        &self,
+        request: Request<pb::RelayPollRepo>,
+    ) -> Result<Response<pb::RelayPolledRepo>, Status> {
+        self.member(&request)?;
+        self.0.repos()?.poll_here(request.get_ref()).await?;
+        Ok(Response::new(pb::RelayPolledRepo {}))
+    }
+
+    async fn build_images(
+        &self,
+        request: Request<pb::RelayBuild>,
+    ) -> Result<Response<pb::RelayBuiltImages>, Status> {
+        self.member(&request)?;
+        Ok(Response::new(self.0.repos()?.build_here(request.into_inner()).await?))
+    }
+
+    async fn read_build_log(
+        &self,
+        request: Request<pb::BuildLogRequest>,
+    ) -> Result<Response<pb::BuildLog>, Status> {
+        self.member(&request)?;
+        let name = parse("deployment", &request.get_ref().deployment).map_err(ApiError::from)?;
+        Ok(Response::new(self.0.repos()?.logs.read(&name).await?.into()))
+    }
+
     async fn sync_records(
         &self,
         request: Request<pb::RelayRecords>,

@@ -21,30 +21,39 @@ use tower::{Layer, Service};
 
 use super::expiry::TokenEnd;
 use crate::{
-    admission::{self, Need, Peer},
+    admission::{self, Need, Peer, repos::CommitApply},
     rpc::{
         Api, Membership,
         status::outdated::{self, Mark},
     },
 };
 
+/// The caller of all requests to a server that the node uses on behalf of a Git repository.
+pub(crate) struct Delegation {
+    pub(crate) principal: Principal,
+    /// The commit that its applies come from.
+    pub(crate) commit: Option<CommitApply>,
+}
+
 /// Puts a [`Gate`] in front of every service.
 #[derive(Clone)]
 pub(crate) struct AuthGateLayer {
     pub(crate) api: Arc<Api>,
+    pub(crate) delegation: Option<Arc<Delegation>>,
 }
 
 /// Authorizes the requests to one service.
 #[derive(Clone)]
 pub(crate) struct AuthGate<S> {
     inner: S,
+    delegation: Option<Arc<Delegation>>,
     api: Arc<Api>,
 }
 
 impl<S> Layer<S> for AuthGateLayer {
     type Service = AuthGate<S>;
     fn layer(&self, inner: S) -> AuthGate<S> {
-        AuthGate { inner, api: Arc::clone(&self.api) }
+        AuthGate { inner, delegation: self.delegation.clone(), api: Arc::clone(&self.api) }
     }
 }
 
@@ -61,6 +70,9 @@ where
     }
 
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
+        if let Some(delegation) = &self.delegation {
+            request.extensions_mut().insert(Arc::clone(delegation));
+        }
         match authorize(&self.api, &request) {
             Ok(caller) => {
                 // Members judge by themselves how old the answers of other members are.
@@ -118,6 +130,9 @@ fn authorize<B>(api: &Api, request: &http::Request<B>) -> Result<Option<Principa
     };
     let authorization = request.headers().get(http::header::AUTHORIZATION);
     let operator = |peer: &Peer| {
+        if let Some(delegation) = request.extensions().get::<Arc<Delegation>>() {
+            return Ok(delegation.principal.clone());
+        }
         authenticate(api, membership.as_deref(), peer, authorization.map(|h| h.as_bytes()))
     };
     match rule.need {
@@ -176,4 +191,9 @@ pub(crate) fn caller<T>(request: &Request<T>) -> Result<Principal, Status> {
     request.extensions().get::<Principal>().cloned().ok_or_else(|| {
         ApiError::new(ErrorCode::PermissionDenied, "the request has no authenticated caller").into()
     })
+}
+
+/// Returns the commit on whose behalf a request is made.
+pub(crate) fn find_commit<T>(request: &Request<T>) -> Option<CommitApply> {
+    request.extensions().get::<Arc<Delegation>>()?.commit.clone()
 }

@@ -13,7 +13,7 @@ use jaco_api::pb::{
     join_server::JoinServer, logs_server::LogsServer, monitoring_server::MonitoringServer,
     networks_server::NetworksServer, nodes_server::NodesServer,
     notifications_server::NotificationsServer, protection_server::ProtectionServer,
-    registries_server::RegistriesServer, relay_server::RelayServer,
+    registries_server::RegistriesServer, relay_server::RelayServer, repos_server::ReposServer,
     resources_server::ResourcesServer, routes_server::RoutesServer, tasks_server::TasksServer,
     token_server::TokenServer, transfer_progress_server::TransferProgressServer,
     troubleshooting_server::TroubleshootingServer, upgrades_server::UpgradesServer,
@@ -30,7 +30,10 @@ use tonic::{
     transport::{Channel, Endpoint, server::Connected},
 };
 
-use super::gate::AuthGateLayer;
+use super::{
+    connection::duplex,
+    gate::{AuthGateLayer, Delegation},
+};
 use crate::{
     raft::PeerServer,
     rpc::{
@@ -42,7 +45,7 @@ use crate::{
         images::{self, registries},
         logs, monitoring, networks,
         nodes::{self, join},
-        relay, routes, status, tasks, upgrades, volumes,
+        relay, repos, routes, status, tasks, upgrades, volumes,
     },
 };
 
@@ -62,6 +65,7 @@ const DUPLEX_BUFFER: usize = 64 << 10;
 pub struct Server {
     api: Arc<Api>,
     services: Routes,
+    delegation: Option<Arc<Delegation>>,
 }
 
 impl Server {
@@ -83,6 +87,7 @@ impl Server {
         let services = Routes::new(ClusterServer::new(cluster::ClusterService(Arc::clone(&api))))
             .add_service(NodesServer::new(nodes::NodeService(Arc::clone(&api))))
             .add_service(EdgeServer::new(edge::EdgeService(Arc::clone(&api))))
+            .add_service(ReposServer::new(repos::RepoService(Arc::clone(&api))))
             .add_service(deploy)
             .add_service(images)
             .add_service(ContentsServer::new(contents::ContentService(Arc::clone(&api))))
@@ -126,7 +131,16 @@ impl Server {
             .add_service(JoinServer::new(join::JoinService(Arc::clone(&api))))
             .add_service(healthy)
             .add_service(reflection);
-        Ok(Self { api, services })
+        Ok(Self { api, services, delegation: None })
+    }
+
+    /// Returns a client in this process that has only the permissions of a delegation. Its server
+    /// ends when it is dropped.
+    pub(crate) fn delegate(&self, delegation: Delegation) -> jaco_client::Client {
+        let (dial, incoming) = mpsc::channel(1);
+        let server = Self { delegation: Some(Arc::new(delegation)), ..self.clone() };
+        tokio::spawn(server.serve(duplex(incoming), self.api.stopping.child_token()));
+        jaco_client::Client::from_channel(client(dial))
     }
 
     /// Adds the services for members on the API port.
@@ -140,7 +154,7 @@ impl Server {
     /// Returns a server with only the service for members on the raft port, behind the same gate.
     #[must_use]
     pub fn raft_only(&self, peers: &PeerServer) -> Self {
-        Self { api: Arc::clone(&self.api), services: Routes::new(peers.raft()) }
+        Self { api: Arc::clone(&self.api), services: Routes::new(peers.raft()), delegation: None }
     }
 
     /// Serves the connections of one listener until `stop`; requests in flight are finished.
@@ -163,7 +177,7 @@ impl Server {
             // A stream whose client does not read must leave room for the others.
             .initial_stream_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
-            .layer(AuthGateLayer { api: self.api })
+            .layer(AuthGateLayer { api: self.api, delegation: self.delegation })
             .add_routes(self.services)
             .serve_with_incoming_shutdown(incoming, stop.cancelled_owned())
             .await

@@ -1,0 +1,107 @@
+//! Decides who may change a Git repository, and with which permissions its commits are applied.
+
+mod config;
+mod options;
+
+use std::collections::BTreeMap;
+
+use jaco_api::{
+    error::{ApiError, ErrorCode},
+    model::{DeploymentName, Identity, Principal, RepoName, Role, repo_not_found},
+};
+
+pub(crate) use self::config::{RepoConfig, compile_globs, unreadable};
+use super::{VisibleDeployments, permit_change, permit_unlimited};
+use crate::{
+    command::{CommitSource, RepoChange},
+    state::{CommitApproval, RefusalKind, RepoSettings, StackProgress, State, StoredRepo},
+};
+
+/// The facts that distinguish the apply of a commit from an operator's.
+#[derive(Debug, Clone)]
+pub(crate) struct CommitApply {
+    pub(crate) source: CommitSource,
+    /// True if an operator has asked for it with `--force`.
+    pub(crate) is_forced: bool,
+    /// True if the repository has never applied this deployment.
+    pub(crate) takes_over: bool,
+    /// True if a preview may use only the secrets that are assigned to it.
+    pub(crate) withholds_secrets: bool,
+}
+
+/// Returns the caller that applies the followed branch.
+pub(crate) fn create_principal(name: &RepoName, settings: &RepoSettings) -> Principal {
+    Principal {
+        identity: Identity::new(format!("repo.{name}")).expect("an identity may be longer"),
+        role: Role::Deployer,
+        deployments: settings.deployments.clone(),
+        allow_privileged: settings.allow_privileged,
+        uid: None,
+    }
+}
+
+/// Checks that the caller has the privileges that a repository would have.
+pub(crate) fn permit_settings(who: &Principal, settings: &RepoSettings) -> Result<(), ApiError> {
+    if who.allow_privileged || !(settings.allow_privileged || settings.allow_builds) {
+        return Ok(());
+    }
+    let message = format!(
+        "{} may not configure a repository that builds images or runs privileged services",
+        who.identity
+    );
+    let hint = "use the node's local socket, or a token that was issued with `--allow-privileged`";
+    Err(ApiError::new(ErrorCode::PrivilegeDenied, message).with("hint", hint))
+}
+
+/// Returns whether the caller may see one of a repository's deployments.
+pub(crate) fn is_visible(who: &Principal, repo: &StoredRepo) -> bool {
+    let visible = VisibleDeployments::of(who);
+    let defined = repo.stacks().filter_map(|(_, record)| record.deployment.as_ref());
+    visible.includes_all() || defined.chain(repo.applied.keys()).any(|name| visible.includes(name))
+}
+
+/// Returns a repository that the caller may see.
+pub(crate) fn find_visible<'a>(
+    state: &'a State,
+    who: &Principal,
+    name: &RepoName,
+) -> Result<&'a StoredRepo, ApiError> {
+    let repo = state.repo(name).filter(|repo| is_visible(who, repo));
+    Ok(repo.ok_or_else(|| repo_not_found(name))?)
+}
+
+/// Returns the change that resumes a suspended repository.
+pub(crate) fn resume(who: &Principal, repo: &StoredRepo) -> Result<Option<RepoChange>, ApiError> {
+    if !repo.is_suspended {
+        return Ok(None);
+    }
+    permit_unlimited(who)?;
+    Ok(Some(RepoChange::Resume))
+}
+
+/// Returns the change that approves the current commits, if the approval concerns any.
+pub(crate) fn approve(
+    who: &Principal,
+    repo: &StoredRepo,
+    only: Option<&DeploymentName>,
+    approval: &CommitApproval,
+) -> Result<Option<RepoChange>, ApiError> {
+    let visible = VisibleDeployments::of(who);
+    let mut commits = BTreeMap::new();
+    for (_, record) in repo.stacks() {
+        let Some(name) = &record.deployment else { continue };
+        let is_concerned = match &record.progress {
+            StackProgress::Refused(RefusalKind::Invalid, _) => false,
+            _ if approval.is_forced => true,
+            StackProgress::Refused(RefusalKind::Hazards(own), _) => {
+                !own.is_disjoint(&approval.hazards)
+            }
+            _ => false,
+        };
+        if is_concerned && only.map_or(visible.includes(name), |only| only == name) {
+            permit_change(who, name)?;
+            commits.insert(name.clone(), record.commit.id.clone());
+        }
+    }
+    Ok((!commits.is_empty()).then(|| RepoChange::Approve(commits, approval.clone())))
+}

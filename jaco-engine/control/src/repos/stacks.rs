@@ -1,0 +1,230 @@
+//! Reads the manifests in a commit, as `jaco apply` would read them in a clone.
+
+use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+
+use jaco_api::{
+    error::ApiError,
+    manifest::{
+        COMPOSE_FILE_NAMES, UNBUILT_IMAGE,
+        builds::{list_buildable, share_images},
+    },
+    model::{BindAllowlist, DeploymentName, GitCommit, RepoName},
+};
+use jaco_client::{Error, Manifest, TraefikConfig};
+use jaco_git::{BuildRecipe, CommitFiles, CommitTree, run_blocking};
+use jaco_state::repos::{FoundStack, name_preview};
+use serde_json::Value as Json;
+
+use super::{
+    NodeRepos,
+    messages::{Redactor, describe_error, to_api_error},
+};
+use crate::{
+    admission::repos::{RepoConfig, compile_globs, create_principal, unreadable},
+    state::{StackFingerprint, covers},
+};
+
+const MAX_STACKS: usize = 200;
+/// The longest lifetime that a preview can have. Usually its branch is deleted long before.
+const PREVIEW_TTL: Duration = Duration::from_hours(90 * 24);
+
+/// A directory of a commit.
+pub(super) struct ParsedStack {
+    pub(super) facts: FoundStack,
+    /// Absent if it is invalid.
+    pub(super) manifest: Option<StackManifest>,
+}
+
+/// A valid manifest, whose built images are still placeholders.
+pub(super) struct StackManifest {
+    pub(super) deployment: DeploymentName,
+    /// The newest commit of its branch.
+    pub(super) head: GitCommit,
+    pub(super) manifest: Manifest,
+    /// The compose file in long form.
+    pub(super) document: Json,
+    pub(super) recipes: BTreeMap<String, BuildRecipe>,
+    pub(super) redactor: Redactor,
+}
+
+/// Reads the stacks of one commit.
+pub(super) struct StackReader {
+    config: RepoConfig,
+    tree: Arc<CommitTree>,
+    root_name: String,
+    preview: Option<String>,
+    traefik_config: TraefikConfig,
+    variables: BTreeMap<String, String>,
+    sops_key: Result<String, &'static str>,
+}
+
+fn describe(error: impl Into<Error>) -> String {
+    describe_error(&error.into())
+}
+
+impl StackReader {
+    pub(super) async fn new(
+        node: &NodeRepos,
+        name: &RepoName,
+        config: &RepoConfig,
+        tree: CommitTree,
+        preview: Option<&str>,
+    ) -> Result<Self, ApiError> {
+        let RepoConfig { settings, secrets } = config;
+        let gets_secrets = preview.is_none() || settings.preview_secrets;
+        let mut variables = if gets_secrets { secrets.variables.clone() } else { BTreeMap::new() };
+        if preview.is_some() {
+            variables.extend(secrets.preview_variables.clone());
+        }
+        let sops_key = match secrets.sops_key.as_str() {
+            "" => Err("store the key with `jaco repo set --sops-key-file`"),
+            _ if !gets_secrets => Err("a preview gets the key only with `--preview-secrets`"),
+            key => Ok(key.to_owned()),
+        };
+
+        let client = node.connect(create_principal(name, settings));
+        Ok(Self {
+            traefik_config: client.traefik_config().await.map_err(to_api_error)?,
+            config: config.clone(),
+            tree: Arc::new(tree),
+            root_name: config.url()?.directory_name().to_owned(),
+            preview: preview.map(str::to_owned),
+            variables,
+            sops_key,
+        })
+    }
+
+    /// Reads all matching directories.
+    pub(super) async fn read_all(self) -> Result<BTreeMap<String, ParsedStack>, ApiError> {
+        run_blocking(move || {
+            let paths = self.list_directories()?;
+            Ok(paths.into_iter().map(|path| (path.to_owned(), self.read(path))).collect())
+        })
+        .await
+    }
+
+    fn list_directories(&self) -> Result<Vec<&str>, ApiError> {
+        let settings = &self.config.settings;
+        let has_own_paths = self.preview.is_some() && !settings.preview_paths.is_empty();
+        let globs = if has_own_paths { &settings.preview_paths } else { &settings.paths };
+        let matcher = compile_globs(globs)?;
+
+        // As in a shell, `*` does not match the directory itself.
+        let includes_root = globs.is_empty() || globs.iter().any(|own| own == "." || own == "**");
+        let is_selected =
+            |path: &&str| if *path == "." { includes_root } else { matcher.is_match(path) };
+        let has_manifest = |path: &&str| {
+            let mut names = COMPOSE_FILE_NAMES.into_iter().chain(["jaco.yaml"]);
+            names.any(|name| self.tree.may_contain(&Path::new(path).join(name)))
+        };
+
+        let paths =
+            Vec::from_iter(self.tree.list_directories().filter(is_selected).filter(has_manifest));
+        if paths.len() > MAX_STACKS {
+            return Err(unreadable(format!("more than {MAX_STACKS} directories match `--path`")));
+        }
+        Ok(paths)
+    }
+
+    /// Reads one directory. This blocks.
+    pub(super) fn read(&self, path: &str) -> ParsedStack {
+        let tree = Arc::clone(&self.tree);
+        let files = Arc::new(CommitFiles::new(tree, &self.root_name, self.sops_key.clone()));
+        let digest_inputs = || self.config.digest(&(files.digest_used(), &self.variables));
+        let mut facts = FoundStack {
+            deployment: None,
+            fingerprint: StackFingerprint { inputs: digest_inputs(), manifest: None },
+            builds: BTreeMap::new(),
+            error: None,
+        };
+
+        let result = self.parse(&files, path, &mut facts);
+        facts.fingerprint.inputs = digest_inputs();
+        if let Err(error) = &result {
+            facts.error = Some(Redactor::new(&self.variables, &files).redact(error));
+        }
+        ParsedStack { facts, manifest: result.ok() }
+    }
+
+    /// Checks a manifest, and fills in its facts as far as it gets.
+    fn parse(
+        &self,
+        files: &Arc<CommitFiles>,
+        path: &str,
+        facts: &mut FoundStack,
+    ) -> Result<StackManifest, String> {
+        let mut manifest = self.open_manifest(files, path)?;
+        let deployment = manifest.deployment().map_err(describe)?;
+        facts.deployment = Some(deployment.clone());
+
+        let document = manifest.normalize().map_err(describe)?;
+        let recipes = self.read_recipes(files, &manifest, &document)?;
+        let placeholders = recipes.keys().map(|name| (name.clone(), UNBUILT_IMAGE.to_owned()));
+        manifest.set_images(share_images(&document, &placeholders.collect()));
+        let checked = manifest.check(&BindAllowlist::default()).map_err(describe)?;
+
+        // Only the compose file has the services of inactive profiles.
+        facts.fingerprint.manifest = Some(self.config.digest(&(checked.document, checked.compose)));
+        for (service, recipe) in &recipes {
+            let platform = &document["services"][service]["platform"];
+            facts.builds.insert(service.clone(), self.config.digest(&(recipe.digest(), platform)));
+        }
+
+        let head = self.tree.commit().clone();
+        let redactor = Redactor::new(&self.variables, files);
+        Ok(StackManifest { deployment, head, manifest, document, recipes, redactor })
+    }
+
+    fn open_manifest(&self, files: &Arc<CommitFiles>, path: &str) -> Result<Manifest, String> {
+        let mut variables = self.variables.clone();
+        variables.insert("PWD".to_owned(), files.locate(path));
+        // Paths with `~` then fail like all others outside the repository.
+        variables.entry("HOME".to_owned()).or_insert_with(|| "/home".to_owned());
+
+        let options = Manifest::options().confine(files.clone(), variables);
+        let options = options.prefer_variables(!self.variables.is_empty());
+        let mut manifest = options.read(path).map_err(describe)?;
+        manifest.set_traefik_config(&self.traefik_config);
+
+        let name = manifest.deployment().map_err(describe)?;
+        let permitted = &self.config.settings.deployments;
+        if !covers(permitted, name.as_str()) {
+            let permitted = permitted.join(",");
+            return Err(format!(
+                "{path} defines {name}, but `--deployments` permits only {permitted}"
+            ));
+        }
+        if let Some(branch) = &self.preview {
+            manifest
+                .set_preview(&name_preview(name.as_str(), branch), PREVIEW_TTL)
+                .map_err(describe)?;
+        }
+        Ok(manifest)
+    }
+
+    fn read_recipes(
+        &self,
+        files: &CommitFiles,
+        manifest: &Manifest,
+        document: &Json,
+    ) -> Result<BTreeMap<String, BuildRecipe>, String> {
+        let may_build = self.config.settings.allow_builds;
+        let mut recipes = BTreeMap::new();
+        for (name, service) in list_buildable(document) {
+            let can_pull = service["image"].is_string() && service["pull_policy"] != "build";
+            if can_pull && (!may_build || service["pull_policy"] == "always") {
+                continue;
+            }
+            if !may_build {
+                return Err(format!(
+                    "service {name} has `build`; permit builds with `jaco repo set --allow-builds`"
+                ));
+            }
+
+            let recipe = BuildRecipe::read(files, document, name, |own| manifest.variable(own));
+            let recipe = recipe.map_err(|problem| format!("cannot build {name}: {problem}"))?;
+            recipes.insert(name.clone(), recipe);
+        }
+        Ok(recipes)
+    }
+}
