@@ -98,6 +98,10 @@ pub(crate) struct Config {
     pub(crate) dashboard_domain: Option<Domain>,
     /// Disk space for the logs of removed containers; absent for the node's default.
     pub(crate) log_archive_size: Option<u64>,
+    /// The memory limit of a build; absent for half of the host's memory.
+    pub(crate) build_memory: Option<u64>,
+    /// The time limit of a build; absent for the default.
+    pub(crate) build_timeout: Option<Duration>,
     /// Address pools for a cluster that is created on this node. `None` means the default pools.
     pub(crate) address_pools: Option<AddressPools>,
     /// Log level.
@@ -139,6 +143,8 @@ impl Default for Config {
             dashboard_addr: None,
             dashboard_domain: None,
             log_archive_size: None,
+            build_memory: None,
+            build_timeout: None,
             address_pools: None,
             log_level: DaemonLogLevel::Info,
             log_format: LogFormat::Auto,
@@ -284,6 +290,8 @@ schema! {
     dashboard_addr: Spanned<String>,
     dashboard_domain: Spanned<String>,
     log_archive_size: Spanned<String>,
+    build_memory: Spanned<String>,
+    build_timeout: Spanned<String>,
     log_level: Spanned<String>,
     log_format: Spanned<String>,
     access_log: bool,
@@ -392,6 +400,14 @@ pub(crate) fn parse(file: &str, text: &str) -> Result<Config, ConfigError> {
         log_archive_size: (read.log_archive_size.as_ref())
             .map(|v| {
                 values::parse_archive_size(&v.value).map_err(|p| value("log_archive_size", v, p))
+            })
+            .transpose()?,
+        build_memory: (read.build_memory.as_ref())
+            .map(|v| values::parse_build_memory(&v.value).map_err(|p| value("build_memory", v, p)))
+            .transpose()?,
+        build_timeout: (read.build_timeout.as_ref())
+            .map(|v| {
+                values::parse_build_timeout(&v.value).map_err(|p| value("build_timeout", v, p))
             })
             .transpose()?,
         log_level: keyword("log_level", read.log_level, value)?

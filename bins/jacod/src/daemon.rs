@@ -1,12 +1,13 @@
 //! Runs the daemon: starts the node, handles signals, and stops the node.
 
-use std::{io, path::PathBuf, time::Duration};
+use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
 use jaco_api::model::is_public_address;
 use jaco_dashboard::Dashboard;
 use jaco_engine::node::{
     Mesh, MountTable, Naming, Node, NodeConfig, NodeError, Readiness, StopTimeout,
 };
+use jaco_git::{DockerBuilder, SystemTools};
 use jaco_net::{
     Bridges, EngineChains, NftFirewall,
     dns::Forwarders,
@@ -104,6 +105,8 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
     let cache = ingress::cache(&config)?;
     let mesh = mesh(&config).await?;
     let repair = config.repair;
+    let docker =
+        DockerBuilder::new(&config.engine_socket, config.build_memory, config.build_timeout);
     let detects_address = detects_address(&config);
     let dashboard = match config.dashboard_addr {
         Some(address) => Some((
@@ -114,6 +117,7 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
     };
     let mut builder = Node::builder(node_config(config).await?)
         .edge(edge)
+        .repo_tools(Arc::new(SystemTools { builder: Some(docker), ..SystemTools::default() }))
         .runtime(engine)
         .firewall(NftFirewall::new())
         .engine_chains(EngineChains::new())

@@ -84,6 +84,8 @@ fn keys_that_need_a_restart(old: &Config, new: &Config) -> Vec<&'static str> {
         dashboard_addr,
         dashboard_domain,
         log_archive_size,
+        build_memory,
+        build_timeout,
         address_pools,
         log_level: _,
         access_log: _,
@@ -120,6 +122,8 @@ fn keys_that_need_a_restart(old: &Config, new: &Config) -> Vec<&'static str> {
         ("dashboard_addr", *dashboard_addr != old.dashboard_addr),
         ("dashboard_domain", *dashboard_domain != old.dashboard_domain),
         ("log_archive_size", *log_archive_size != old.log_archive_size),
+        ("build_memory", *build_memory != old.build_memory),
+        ("build_timeout", *build_timeout != old.build_timeout),
         ("log_format", *log_format != old.log_format),
     ];
     keys.into_iter().filter_map(|(key, differs)| differs.then_some(key)).collect()

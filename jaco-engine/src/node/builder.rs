@@ -87,6 +87,7 @@ pub struct Builder {
     names: Option<Naming>,
     ingress: Option<IngressOptions>,
     edge: EdgeOptions,
+    repo_tools: Arc<dyn jaco_git::RepoTools>,
     acme: Option<AcmeOptions>,
     certs: Arc<dyn CertStore>,
     reports_load: bool,
@@ -119,6 +120,7 @@ impl Builder {
             names: None,
             ingress: None,
             edge: EdgeOptions::default(),
+            repo_tools: Arc::new(jaco_git::SystemTools::default()),
             acme: None,
             certs: Arc::new(MemoryCertStore::default()),
             reports_load: true,
@@ -208,6 +210,12 @@ impl Builder {
         self.edge = options;
         self
     }
+    /// Replaces the tools for Git repositories. The default ones cannot build images.
+    #[doc(hidden)]
+    pub fn repo_tools(mut self, tools: Arc<dyn jaco_git::RepoTools>) -> Self {
+        self.repo_tools = tools;
+        self
+    }
     /// Turns automatic network repair off, so that an operator can examine what another program changed.
     /// `jaco doctor` still repairs on request.
     pub fn unrepaired(mut self) -> Self {
@@ -275,6 +283,7 @@ impl Builder {
             mesh,
             names,
             ingress,
+            repo_tools,
             edge,
             acme,
             certs,
@@ -378,6 +387,7 @@ impl Builder {
         let contents = Arc::new(ContentStore::new(data_dir.contents()));
         let (image_cleaner, image_cleaner_watch) = watch::channel(Weak::new());
         let (volumes, volumes_watch) = watch::channel(Weak::new());
+        let (repos, repos_watch) = watch::channel(Weak::new());
         let own_images =
             EngineImages::new(Arc::clone(&runtime), data_dir.images(), image_cleaner_watch);
         let node_mesh = NodeMesh {
@@ -404,6 +414,7 @@ impl Builder {
                 contents: Arc::clone(&contents),
                 own_images: Some(Arc::new(own_images)),
                 volumes: volumes_watch,
+                repos: repos_watch,
                 monitoring: Some(monitoring.clone()),
             }),
             doctor: Arc::new(doctor),
@@ -438,6 +449,8 @@ impl Builder {
                 names,
                 ingress,
                 edge,
+                repo_tools,
+                repos,
                 node_ingress,
                 acme,
                 certs,

@@ -115,6 +115,9 @@ impl DataDirectory {
     pub(crate) fn agent(&self) -> PathBuf {
         self.path.join("agent")
     }
+    pub(crate) fn build_logs(&self) -> PathBuf {
+        self.path.join("builds")
+    }
     pub(crate) fn contents(&self) -> PathBuf {
         self.path.join("contents")
     }
@@ -214,6 +217,7 @@ impl DataDirectory {
             self.node(),
             self.rejoining(),
             self.agent(),
+            self.build_logs(),
             self.contents(),
             self.images(),
             self.history(),

@@ -90,6 +90,10 @@ pub(crate) struct NodeDependencies {
     pub(crate) names: Option<Naming>,
     pub(crate) ingress: Option<IngressOptions>,
     pub(crate) edge: EdgeOptions,
+    /// Reads and builds Git repositories.
+    pub(crate) repo_tools: Arc<dyn jaco_git::RepoTools>,
+    /// Deploys from them while the node is a member.
+    pub(crate) repos: watch::Sender<Weak<jaco_control::repos::NodeRepos>>,
     /// Routes, certificates and listeners of the ingress.
     pub(crate) node_ingress: NodeIngress,
     /// Replaces the ingress as the source of the requests' outcomes.

@@ -26,6 +26,7 @@ mod mounts;
 mod network;
 mod optional;
 mod parts;
+mod repos;
 mod restore;
 mod sockets;
 mod start;
@@ -61,6 +62,8 @@ pub(crate) use data_dir::DataDirectory;
 pub use dependencies::EdgeOptions;
 pub use dependencies::IngressOptions;
 pub use error::NodeError;
+#[doc(hidden)]
+pub use jaco_control::repos::NodeRepos;
 pub use metrics::NotReady;
 pub use network::{dns_zone::Naming, mesh::Mesh};
 pub use restore::RestoreError;

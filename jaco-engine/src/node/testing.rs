@@ -67,6 +67,7 @@ impl HostServices {
                 contents,
                 own_images: None,
                 monitoring: None,
+                repos: watch::channel(std::sync::Weak::new()).1,
                 volumes: watch::channel(std::sync::Weak::new()).1,
             }),
             doctor: Arc::new(NodeDoctor::new(

@@ -23,6 +23,7 @@ mod retirement;
 mod stats;
 mod tunnel;
 mod upstream;
+mod webhooks;
 mod websocket;
 
 use std::{
@@ -48,6 +49,8 @@ pub use proxy_header::ProxyHeader;
 #[doc(hidden)]
 pub use request::check::CheckFailure;
 pub use stats::{BUCKETS_MS, RouteKey, RouteStats};
+#[doc(hidden)]
+pub use webhooks::WebhookReceiver;
 
 #[cfg(feature = "testing")]
 pub(crate) use proxy_header::{HeaderScan, read as read_proxy_header};
@@ -105,6 +108,7 @@ struct IngressState {
     https_port: AtomicU16,
     retirement: Retirement,
     health: HealthEndpoint,
+    webhooks: std::sync::Mutex<Option<Arc<dyn WebhookReceiver>>>,
     hashes: request::hashes::HashVerifier,
 }
 
@@ -137,6 +141,7 @@ impl Ingress {
                 https_port: AtomicU16::new(HTTPS_PORT),
                 retirement: Retirement::default(),
                 health: HealthEndpoint::default(),
+                webhooks: std::sync::Mutex::default(),
                 hashes: request::hashes::HashVerifier::default(),
             }),
         }
@@ -212,6 +217,12 @@ impl Ingress {
     #[must_use]
     pub fn requests(&self, address: IpAddr) -> usize {
         self.shared.endpoints.requests(address)
+    }
+
+    /// Sets the receiver of the webhooks of Git forges, on every domain.
+    #[doc(hidden)]
+    pub fn set_webhook_receiver(&self, receiver: Arc<dyn WebhookReceiver>) {
+        *self.shared.webhooks.lock_anyway() = Some(receiver);
     }
 
     /// Returns the endpoint for the health checks of load balancers.

@@ -123,13 +123,7 @@ pub(super) fn parse_log_limit(text: &str) -> Result<Option<u64>, String> {
     if text == "engine" {
         return Ok(None);
     }
-    let text = text.to_ascii_lowercase();
-    let units: [(char, u64); 3] = [('k', 1 << 10), ('m', 1 << 20), ('g', 1 << 30)];
-    let with_unit =
-        units.iter().find_map(|(unit, bytes)| Some((text.strip_suffix(*unit)?, *bytes)));
-    let (number, unit) = with_unit.unwrap_or((text.as_str(), 1));
-    let bytes = number.parse().ok().and_then(|number: u64| number.checked_mul(unit));
-    let bytes = bytes.filter(|bytes| *bytes >= MIN_LOG_LIMIT);
+    let bytes = jaco_api::model::units::parse_bytes(text).filter(|bytes| *bytes >= MIN_LOG_LIMIT);
     bytes.map(Some).ok_or_else(|| "must be at least 64k, like 30m, or `engine`".to_owned())
 }
 
@@ -168,4 +162,16 @@ pub(super) fn parse_archive_size(text: &str) -> Result<u64, String> {
         parse_log_limit(text).ok().flatten().filter(|bytes| *bytes >= 1 << 20)
     };
     size.ok_or_else(|| "must be at least 1m, like 100m, or `off`".to_owned())
+}
+
+pub(super) fn parse_build_memory(text: &str) -> Result<u64, String> {
+    let bytes = jaco_api::model::units::parse_bytes(text).filter(|bytes| *bytes >= 64 << 20);
+    bytes.ok_or_else(|| "must be at least 64m, like 2g".to_owned())
+}
+
+pub(super) fn parse_build_timeout(text: &str) -> Result<Duration, String> {
+    let timeout = text.parse().ok().map(Span::to_std);
+    timeout
+        .filter(|time| (Duration::from_secs(10)..=Duration::from_hours(6)).contains(time))
+        .ok_or_else(|| "must be from 10s to 6h, like 30m".to_owned())
 }

@@ -12,6 +12,7 @@ use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{ClusterId, ExecCommand, PathInfo, RegistryPath, ReplicaId},
 };
+use jaco_control::repos::NodeRepos;
 use jaco_runtime::{
     container::{ContainerRuntime, ContainerStatus, Credential, Exec, RuntimeError, Stats, label},
     pressure::{NodeSampler, replica_usage},
@@ -42,6 +43,7 @@ pub(crate) struct EngineContainers {
     /// The volumes of the node while it is a member.
     pub(crate) volumes: watch::Receiver<Weak<NodeVolumes>>,
     pub(crate) monitoring: Option<Arc<dyn OwnMonitoring>>,
+    pub(crate) repos: watch::Receiver<Weak<NodeRepos>>,
 }
 
 /// Converts an error of the container engine into an error of the API.
@@ -179,6 +181,10 @@ impl Containers for EngineContainers {
 
     fn monitoring(&self) -> Option<Arc<dyn OwnMonitoring>> {
         self.monitoring.clone()
+    }
+
+    fn repos(&self) -> Option<Arc<NodeRepos>> {
+        self.repos.borrow().upgrade()
     }
 
     fn volume_data(&self) -> Option<Arc<dyn VolumeData>> {

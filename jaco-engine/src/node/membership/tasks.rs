@@ -45,6 +45,7 @@ use crate::{
         monitoring::{QuorumWatch, track_problems, traffic::HeartbeatReporter},
         network::{self, NetworkTasks},
         parts::NodeParts,
+        repos,
         status::{
             disk::watch_data_disk,
             load::measure_load,
@@ -260,6 +261,7 @@ impl MemberTasks {
             Arc::clone(&node.dependencies.clock),
         ));
         background.spawn(certificate_renewal.run());
+        repos::start(node, &membership, &background);
         attach_transport(node, &membership);
         let control = start_leader_tasks(node, &membership);
         Ok(Self { control, agent, background, end, assignments })

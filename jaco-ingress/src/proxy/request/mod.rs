@@ -28,6 +28,7 @@ use http::{
 };
 use http_body::Body as _;
 use hyper::{body::Incoming, upgrade::OnUpgrade};
+use jaco_model::{model::WEBHOOK_PREFIX, sync::LockExt as _};
 
 use self::{
     authority::{INVALID_HOST, RequestAuthority},
@@ -45,6 +46,7 @@ use super::{
     health::HEALTH_PATH,
     live::LiveRoute,
     upstream::{self, Outbound},
+    webhooks::{self, WebhookReceiver},
 };
 use crate::route::{UpstreamProtocol, normal, strip_literal, strip_prefix};
 
@@ -65,6 +67,9 @@ pub(super) async fn handle_request(
     let head = Box::new(head);
     let mut response = match match_request(&server, &peer, &head) {
         Ok(MatchedRequest::Local(response)) => *response,
+        Ok(MatchedRequest::Webhook(receiver)) => {
+            Box::pin(webhooks::respond(receiver, head, body)).await
+        }
         Err(refusal) => {
             tracing::debug!(peer = %peer.address, uri = %head.uri, ?refusal, "request refused");
             refusal.response()
@@ -120,6 +125,8 @@ enum MatchedRequest {
     Route(Arc<LiveRoute>, Arc<RequestAuthority>),
     /// The response to an HTTP-01 challenge or a health check. Such a request is never forwarded.
     Local(Box<Response<ResponseBody>>),
+    /// The webhook of a Git repository. It arrives even if the site is broken or guarded.
+    Webhook(Arc<dyn WebhookReceiver>),
 }
 
 fn match_request(
@@ -130,6 +137,11 @@ fn match_request(
     // Load balancers send any host, or none.
     if request.uri.path() == HEALTH_PATH {
         return Ok(MatchedRequest::Local(Box::new(server.shared.health.respond())));
+    }
+    if request.uri.path().starts_with(WEBHOOK_PREFIX)
+        && let Some(receiver) = server.shared.webhooks.lock_anyway().clone()
+    {
+        return Ok(MatchedRequest::Webhook(receiver));
     }
 
     let authority = peer.authority.resolve(request, peer.local_address)?;
