@@ -64,6 +64,7 @@ tell_what_is_missing() {
     if has dockerd || [ -S /run/docker.sock ]; then engine=; fi
     if has nft; then firewall=; else firewall=nftables; fi
     missing=$firewall${firewall:+ }$engine
+    has git || missing=git${missing:+ }$missing
     [ -n "$missing" ] || return 0
     for manager in 'apt-get install' 'dnf install' 'zypper install' 'pacman -S' 'apk add'; do
         if has "${manager%% *}"; then
@@ -222,6 +223,9 @@ install_archive() {
     if [ -n "$root" ]; then return; fi
     if ! getent group jaco >/dev/null; then
         groupadd --system jaco || say "there is no group jaco, so only root can use this node"
+    fi
+    if ! getent passwd jaco-git >/dev/null; then
+        useradd --system --home-dir /nonexistent --shell /bin/false jaco-git || say "git will run as nobody"
     fi
     say "installed $output in $prefix"
     if [ -n "$enable" ]; then

@@ -122,5 +122,6 @@ for link in multi-user.target.wants/jaco.service jaco.service jacod.service; do
 done
 rm -rf /var/lib/jaco /run/jaco /etc/jaco
 if getent group jaco >/dev/null; then groupdel jaco; fi
+if getent passwd jaco-git >/dev/null; then userdel jaco-git; fi
 say "$deleted of this host were deleted. Volumes stay: 'docker volume ls' lists them"
 exit 0

@@ -168,12 +168,14 @@ install_package() {
     daemon=$(daemon_pid)
     case $1 in
     deb)
-        has nft || update_apt
+        if ! has nft || ! has git; then update_apt; fi
         run apt-get install --yes --reinstall --allow-downgrades --no-install-recommends \
             -o DPkg::Lock::Timeout=300 -o Dpkg::Options::=--force-confold "$file"
         ;;
     rpm)
-        if has nft; then :; elif has dnf; then run dnf install -y nftables; else run zypper -n install nftables; fi
+        if ! has nft || ! has git; then
+            if has dnf; then run dnf install -y git-core nftables; else run zypper -n install git-core nftables; fi
+        fi
         run rpm --upgrade --force --nosignature "$file"
         ;;
     apk) run apk add --allow-untrusted "$file" ;;

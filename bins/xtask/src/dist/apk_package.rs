@@ -16,7 +16,7 @@ use crate::error::{Result, file_error};
 
 const SERVICE: &str = include_str!("../../../../packaging/jaco.openrc");
 const SCRIPTS: [(&str, &str); 3] = [
-    (".pre-install", "addgroup -S jaco 2>/dev/null"),
+    (".pre-install", "addgroup -S jaco 2>/dev/null; adduser -SDH jaco-git 2>/dev/null"),
     (".post-upgrade", "rc-service --ifstarted jaco restart"),
     (
         ".pre-deinstall",
@@ -65,6 +65,7 @@ fn describe(programs: &Programs, release: &Release, installed_bytes: usize, data
          arch = {architecture}\n\
          license = {LICENCE}\n\
          size = {installed_bytes}\n\
+         depend = git\n\
          depend = nftables\n\
          datahash = {checksum}\n"
     )

@@ -14,7 +14,8 @@ use super::{
 use crate::error::Result;
 
 /// Other packages have an engine too, so none is required.
-const RECOMMENDED: &str = "docker.io (>= 20.10) | docker-ce (>= 5:20.10)";
+const RECOMMENDED: &str =
+    "docker.io (>= 20.10) | docker-ce (>= 5:20.10), ca-certificates, ssh-client";
 /// Where zsh finds completions of packages on Debian, and where on other systems.
 const ZSH_DIRECTORIES: (&str, &str) = ("/zsh/vendor-completions/", "/zsh/site-functions/");
 
@@ -70,7 +71,7 @@ fn control(tree: &FileTree, programs: &Programs, release: &Release) -> String {
     let address = std::env::var("DEBEMAIL").unwrap_or_else(|_| "root@localhost".to_owned());
     write("Maintainer", &format!("{MAINTAINER} <{address}>"));
     write("Installed-Size", &bytes.div_ceil(1024).to_string());
-    write("Depends", &format!("{}nftables", libc.unwrap_or_default()));
+    write("Depends", &format!("{}git, nftables", libc.unwrap_or_default()));
     write("Recommends", RECOMMENDED);
     write("Section", "admin");
     write("Priority", "optional");

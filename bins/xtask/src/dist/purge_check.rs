@@ -22,7 +22,7 @@ const FAKE_DOCKER: &str = "#!/bin/sh\necho \"$*\" >>/calls\necho 1a2b\n";
 const BUSYBOX_PROGRAMS: [&str; 9] =
     ["cat", "dirname", "grep", "id", "rm", "rmdir", "sed", "sh", "sort"];
 /// The package depends on these. The root directory only lists them as installed.
-const DEPENDENCIES: [&str; 2] = ["libc6", "nftables"];
+const DEPENDENCIES: [&str; 3] = ["git", "libc6", "nftables"];
 const SETTINGS: &str = "etc/jaco/jacod.yaml";
 const DATA: &str = "var/lib/jaco/node/member.json";
 const UNIT: &str = "etc/systemd/system/jaco.service";

@@ -24,15 +24,17 @@ case $call in
 'systemctl show '*) ;;
 'systemctl is-active '*) cat /state ;;
 'getent group '*) grep -qs '^groupadd ' /calls ;;
+'getent passwd '*) grep -qs '^useradd ' /calls ;;
 *) echo "$call" >>/calls ;;
 esac
 "#;
-const REPLACED_PROGRAMS: [&str; 3] = ["getent", "groupadd", "systemctl"];
+const REPLACED_PROGRAMS: [&str; 4] = ["getent", "groupadd", "systemctl", "useradd"];
 /// The other programs that the scripts run.
 const BUSYBOX_PROGRAMS: [&str; 8] = ["cat", "cp", "dirname", "grep", "mv", "sed", "sh", "timeout"];
 /// The calls of an installation, of an upgrade while the daemon runs, and of a removal.
 const EXPECTED_CALLS: &str = "\
 groupadd --system jaco
+useradd --system --home-dir /nonexistent --shell /bin/false jaco-git
 systemctl daemon-reload
 systemctl daemon-reload
 systemctl restart jaco.service

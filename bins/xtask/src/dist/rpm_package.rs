@@ -36,6 +36,7 @@ pub(super) fn build(
     // This comes first: files get the time that is configured when they are added.
     package.using_config(BuildConfig::default().compression(COMPRESSION).source_date(release.time));
     package.release(REVISION).description(DESCRIPTION).vendor(MAINTAINER);
+    package.requires(Dependency::any("git-core"));
     package.requires(Dependency::any("nftables"));
     for engine in RECOMMENDED {
         package.recommends(Dependency::any(engine));

@@ -26,6 +26,7 @@ const PACKAGES: &[&str] = &[
     "docker.io",
     "apparmor",
     "iptables",
+    "git",
     "nftables",
     "iproute2",
     "kmod",
