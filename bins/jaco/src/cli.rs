@@ -212,6 +212,9 @@ pub enum Command {
     Problems(commands::problems::ProblemsArgs),
     /// Explain where something runs, what it waits for, and what happens next.
     Explain(commands::explain::ExplainArgs),
+    /// Deploy from Git repositories on every push.
+    #[command(subcommand)]
+    Repo(commands::repo::Command),
     /// Send problems to chat, e-mail or a webhook.
     #[command(subcommand)]
     Notify(commands::notify::Command),

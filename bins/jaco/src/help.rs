@@ -19,7 +19,9 @@ struct CommandGroup {
 const GROUPS: [CommandGroup; 8] = [
     CommandGroup {
         title: "Deploy",
-        commands: &["up", "down", "apply", "diff", "validate", "pull", "rollback", "delete"],
+        commands: &[
+            "up", "down", "apply", "diff", "validate", "pull", "rollback", "delete", "repo",
+        ],
     },
     CommandGroup {
         title: "Control services",

@@ -194,7 +194,7 @@ fn makes_member(command: &Command) -> bool {
 
 /// Returns whether a command changes something other than a deployment. Changes of deployments name the cluster themselves.
 fn changes_cluster(command: &Command) -> bool {
-    use commands::{cert, file, image, registry, token, volume};
+    use commands::{cert, file, image, registry, repo, token, volume};
     match command {
         Command::Cluster(c) => !matches!(c, cluster::Command::Status | cluster::Command::Get(_)),
         Command::Node(c) => !matches!(c, node::Command::List | node::Command::Inspect(_)),
@@ -207,6 +207,9 @@ fn changes_cluster(command: &Command) -> bool {
                 | volume::Command::Export(_)
         ),
         Command::Secret(c) | Command::Config(c) => !matches!(c, file::Command::List),
+        Command::Repo(c) => {
+            !matches!(c, repo::Command::List | repo::Command::Show { .. } | repo::Command::Logs(_))
+        }
         Command::Registry(c) => !matches!(c, registry::Command::List),
         Command::Image(c) => !matches!(c, image::Command::List),
         Command::Cert(c) => !matches!(c, cert::Command::List),

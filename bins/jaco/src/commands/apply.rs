@@ -32,7 +32,8 @@ use crate::{
 - port-closed: a working route or published port would lead to a port on which nothing listens
 - protection-weakened: a lower `keep` may delete backups of a volume
 - volume-left-out: only for a restore, which lacks a volume to which the same container writes
-- volume-replaced: only for `volume undelete`, which would replace a volume")]
+- volume-replaced: only for `volume undelete`, which would replace a volume
+- volume-detached: only for `repo sync`, whose commit takes a service's data away from it")]
 pub struct ApplyArgs {
     #[command(flatten)]
     #[allow(missing_docs)]

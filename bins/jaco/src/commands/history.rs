@@ -3,8 +3,9 @@
 mod changes;
 
 use clap::Args;
-use jaco_api::model::DeploymentName;
+use jaco_api::model::{DeploymentName, GitCommit};
 use jaco_client::{Client, RevisionSummary};
+use serde::Serialize;
 
 use crate::{
     args::complete,
@@ -26,6 +27,14 @@ pub struct HistoryArgs {
     pub deployment: Option<DeploymentName>,
 }
 
+#[derive(Serialize)]
+struct RevisionRow<'a> {
+    #[serde(flatten)]
+    revision: &'a RevisionSummary,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    commit: Option<&'a GitCommit>,
+}
+
 /// Prints the revisions.
 ///
 /// # Errors
@@ -38,48 +47,60 @@ pub async fn run(
 ) -> Result<(), Error> {
     let deployment = project.deployment(args.deployment.as_ref(), client).await?;
     let revisions = client.history(&deployment).await?;
+    let commits = client.commits(&deployment).await?;
+    let rows = Vec::from_iter(
+        revisions
+            .iter()
+            .map(|revision| RevisionRow { revision, commit: commits.get(&revision.number) }),
+    );
+
     if out.format == Format::Table && (out.terminal.is_some() || out.is_wide) {
         let changes = changes::describe_all(&deployment, &revisions, client).await?;
-        let table = build_change_table(&revisions, &changes, out).render(out);
+        let table = build_change_table(&rows, &changes, out).render(out);
         return out.text(&table);
     }
-    out.result(&revisions, |out| {
-        let table = build_script_table(&revisions).render(out);
+    out.result(&rows, |out| {
+        let table = build_script_table(&rows).render(out);
         out.text(&table)
     })
 }
 
-fn build_change_table(
-    revisions: &[RevisionSummary],
-    changes: &[Vec<String>],
-    out: &Output,
-) -> Table {
+fn build_change_table(rows: &[RevisionRow<'_>], changes: &[Vec<String>], out: &Output) -> Table {
     let mut table = Table::new(&["REVISION", "CAUSE", "BY", "CREATED", "CHANGES"]);
-    for (r, changes) in revisions.iter().zip(changes) {
+    for (RevisionRow { revision: r, commit }, changes) in rows.iter().zip(changes) {
+        let mut lines = Vec::from_iter(commit.map(ToString::to_string));
+        lines.extend_from_slice(changes);
         table.row([
             format!("{}{}", r.number, if r.in_force { " (current)" } else { "" }).into(),
             r.origin.as_str().into(),
             r.actor.identity.as_str().into(),
             format!("{} ago", age(out.now(), r.at)).into(),
-            Field::from_lines(changes),
+            Field::from_lines(&lines),
         ]);
     }
     table
 }
 
 /// Builds the table for pipes and files. Scripts rely on its columns.
-fn build_script_table(revisions: &[RevisionSummary]) -> Table {
-    let mut table = Table::new(&["REVISION", "IN FORCE", "CAUSE", "BY", "AT", "IMAGES"]);
-    for r in revisions {
+fn build_script_table(rows: &[RevisionRow<'_>]) -> Table {
+    let mut headers = vec!["REVISION", "IN FORCE", "CAUSE", "BY", "AT", "IMAGES"];
+    if rows.iter().any(|row| row.commit.is_some()) {
+        headers.push("COMMIT");
+    }
+
+    let mut table = Table::new(&headers);
+    for RevisionRow { revision: r, commit } in rows {
         let images: Vec<_> = r.images.iter().map(|(s, image)| format!("{s}={image}")).collect();
-        table.row([
+        let fields: [Field; 7] = [
             r.number.to_string().into(),
             if r.in_force { "yes".into() } else { "".into() },
             r.origin.as_str().into(),
             r.actor.identity.as_str().into(),
             r.at.to_string().into(),
             images.join(" ").into(),
-        ]);
+            commit.map(ToString::to_string).unwrap_or_default().into(),
+        ];
+        table.add_row(fields.into_iter().take(headers.len()));
     }
     table
 }

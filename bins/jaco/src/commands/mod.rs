@@ -32,6 +32,7 @@ pub mod protect;
 pub mod ps;
 pub mod pull;
 pub mod registry;
+pub mod repo;
 pub mod restart;
 pub mod restore;
 pub mod rollback;
@@ -88,6 +89,7 @@ pub async fn run(
         Command::Dashboard(args) => dashboard::run(&args, client, out).await,
         Command::Problems(args) => problems::run(args, client, out).await,
         Command::Explain(args) => explain::run(&args, project, client, out).await,
+        Command::Repo(command) => Box::pin(repo::run(command, client, out)).await,
         Command::Notify(command) => notify::run(command, client, out).await,
         Command::Doctor(args) => doctor::run(&args, client, out).await,
         Command::Run(args) => Box::pin(run::run(&args, project, client, out)).await,

@@ -6,7 +6,8 @@ use clap::Args;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        CertificateSummary, CopyRole, DeploymentStatus, EdgeStatus, ReplicaStatus, VolumeCopy,
+        CertificateSummary, CopyRole, DeploymentStatus, EdgeStatus, ReplicaStatus, RepoStatus,
+        VolumeCopy,
     },
 };
 use jaco_client::{Client, StatusQuery, StatusView};
@@ -19,7 +20,7 @@ use crate::{
     output::{Output, table::Table},
     project::ProjectArgs,
     resources::{
-        backups, certs, copies, edge, replicas,
+        backups, certs, copies, edge, replicas, repos,
         routes::{self, RouteRow},
         runs,
     },
@@ -50,6 +51,8 @@ struct Snapshot<'a> {
     copies: &'a [VolumeCopy],
     #[serde(skip_serializing_if = "Option::is_none")]
     edge: Option<&'a EdgeStatus>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    repos: &'a [RepoStatus],
     index: u64,
     stale: bool,
 }
@@ -82,8 +85,15 @@ pub async fn run(
         });
         let edge = client.edge_status().await?;
         let edge = edge.is_configured().then_some(&edge);
-        out.result(&Snapshot { copies: &copies, edge, ..snapshot(&view) }, |out| {
-            print(target, &view, &copies, edge, out)
+        let mut repos = client.repos().await?;
+        if query.deployment.is_some() {
+            repos.retain_mut(|repo| {
+                repo.stacks.retain(|stack| stack.deployment == query.deployment);
+                !repo.stacks.is_empty()
+            });
+        }
+        out.result(&Snapshot { copies: &copies, edge, repos: &repos, ..snapshot(&view) }, |out| {
+            print(target, &view, &copies, edge, &repos, out)
         })?;
         problems::warn_of_problems(query.deployment.as_ref(), client, out).await?;
         return backups::warn_of_gaps(|name| view.deployment(name).is_some(), client, out).await;
@@ -124,6 +134,7 @@ fn snapshot(view: &StatusView) -> Snapshot<'_> {
         certificates: view.certificates().collect(),
         copies: &[],
         edge: None,
+        repos: &[],
         index: view.index(),
         stale: view.is_stale(),
     }
@@ -139,7 +150,7 @@ fn draw(target: Option<&Target>, view: &StatusView, out: &mut Output) -> Result<
         if view.is_stale() {
             out.line("(no contact with the leader: this status may be outdated)")?;
         }
-        print(target, view, &[], None, out)?;
+        print(target, view, &[], None, &[], out)?;
         if in_place { Ok(()) } else { out.line("") }
     })
 }
@@ -149,12 +160,14 @@ fn print(
     view: &StatusView,
     standing: &[VolumeCopy],
     addresses: Option<&EdgeStatus>,
+    followed: &[RepoStatus],
     out: &mut Output,
 ) -> Result<(), Error> {
     out.outdated.set(view.is_stale());
     let service = target.and_then(|t| t.service.as_ref());
     let now = out.now();
     let mut sections = vec![("Deployments", replicas::deployment_table(view.deployments(), now))];
+    sections.push(("Commits", repos::build_stack_table(followed)));
     if target.is_some() {
         let services = view
             .deployments()
@@ -173,7 +186,7 @@ fn print(
     }
     sections.push(("Certs", certs::table(view.certificates(), now)));
     sections.push(("Copies", copies::build_table(standing, now)));
-    if view.deployments().len() == 0 {
+    if view.deployments().len() == 0 && followed.is_empty() {
         out.say("No deployments. `jaco apply jaco.yaml` creates one.");
     }
     let mut first = true;

@@ -61,7 +61,7 @@ impl Field {
     pub fn state(text: String) -> Self {
         let color = match text.as_str() {
             "OK" | "ACTIVE" | "RUNNING" | "READY" | "HEALTHY" | "COMPLETED" | "SUCCEEDED"
-            | "LEADER" => Color::Green,
+            | "LEADER" | "DEPLOYED" => Color::Green,
             "FAILED" | "LOST" | "DOWN" | "UNHEALTHY" | "DEGRADED" | "ISOLATION_UNAVAILABLE" => {
                 Color::Red
             }

@@ -9,6 +9,7 @@ pub(crate) mod exposure;
 pub(crate) mod networks;
 pub(crate) mod ports;
 pub(crate) mod replicas;
+pub(crate) mod repos;
 pub(crate) mod route_options;
 pub(crate) mod routes;
 pub mod runs;
