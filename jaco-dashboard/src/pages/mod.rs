@@ -7,6 +7,7 @@ mod explain;
 mod logs;
 mod nodes;
 mod overview;
+mod repos;
 mod revisions;
 mod routes;
 mod timeline;
@@ -22,6 +23,7 @@ pub(crate) async fn render(visit: &Visit) -> Result<Page, Error> {
         "" => overview::render(visit).boxed(),
         "deployment" => deployment::render(visit).boxed(),
         "revisions" => revisions::render(visit).boxed(),
+        "build" => repos::render_build(visit).boxed(),
         "explain" => explain::render(visit).boxed(),
         "logs" => logs::render(visit).boxed(),
         "nodes" => nodes::render(visit).boxed(),

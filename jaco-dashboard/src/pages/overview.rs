@@ -10,6 +10,7 @@ use super::{
     deployment::render_state,
     edge::{name_role, render_addresses},
     nodes::{trace_cpu, trace_memory},
+    repos::render_commits,
 };
 use crate::{
     html::{
@@ -29,10 +30,11 @@ const GRAPH_POINTS: u32 = 24;
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let client = &visit.client;
     let query = StatusQuery::default();
-    let (status, nodes, edge, usage) = tokio::try_join!(
+    let (status, nodes, edge, repos, usage) = tokio::try_join!(
         client.status(&query),
         client.nodes(),
         client.edge_status(),
+        client.repos(),
         visit.read_usage(GRAPH_POINTS, None)
     )?;
 
@@ -54,6 +56,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let body = html! {
         section { (health) }
         section.aligned { (render_deployments(visit, &deployments, &usage)) }
+        section { (render_commits(visit, &repos, None)) }
         section.aligned { (render_nodes(visit, &nodes, &edge, &usage)) }
         @if edge.is_configured() { section { (render_addresses(visit, &edge)) } }
     };

@@ -2,12 +2,15 @@
 
 use std::cmp::Reverse;
 
-use jaco_client::{Error, RevisionSummary, model::DeploymentName};
+use jaco_client::{
+    Error, RevisionSummary,
+    model::{DeploymentName, GitCommit},
+};
 use maud::{Markup, html};
 
 use crate::{
     actions::Action,
-    html::{Tone, differences, layout::Page, plain, table, time},
+    html::{Tone, differences, layout::Page, note, plain, table, time},
     visit::{Visit, link_to},
 };
 
@@ -19,9 +22,12 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     history.sort_by_key(|revision| Reverse(revision.number));
 
     let changes = render_changes(visit, &name, &history, chosen).await?;
+    let commits = visit.client.commits(&name).await?;
     let list = table(
         ["Revision", "Origin", "By", "Created", "Actions"],
-        history.iter().map(|revision| list_revision(visit, &name, revision)),
+        history
+            .iter()
+            .map(|revision| list_revision(visit, &name, revision, commits.get(&revision.number))),
         "There are no revisions.",
     );
 
@@ -57,7 +63,12 @@ async fn render_changes(
     })
 }
 
-fn list_revision(visit: &Visit, name: &DeploymentName, revision: &RevisionSummary) -> [Markup; 5] {
+fn list_revision(
+    visit: &Visit,
+    name: &DeploymentName,
+    revision: &RevisionSummary,
+    commit: Option<&GitCommit>,
+) -> [Markup; 5] {
     let number = revision.number.to_string();
     let rollback = if revision.in_force {
         Tone::Good.badge("active")
@@ -67,7 +78,7 @@ fn list_revision(visit: &Visit, name: &DeploymentName, revision: &RevisionSummar
 
     [
         html! { a.name href=(visit.link_with("revision", &number)) { "Revision " (number) } },
-        plain(&revision.origin),
+        html! { (revision.origin) (note(commit)) },
         plain(&revision.actor.identity),
         time(visit.now, revision.at),
         rollback,

@@ -51,7 +51,8 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
         ));
     };
 
-    let (revisions, volumes, usage) = tokio::join!(
+    let (repos, revisions, volumes, usage) = tokio::join!(
+        client.repos(),
         client.history(&name),
         client.volume_details(false),
         visit.read_usage(GRAPH_POINTS, Some(&name))
@@ -71,6 +72,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
         section { (view.render_mode()) }
         section { (render_problems(visit, &problems)) }
         section { (view.render_rollout()) }
+        section { (super::repos::render_commits(visit, &repos?, Some(&name))) }
         section { (view.render_services()) }
         section { (view.render_usage()) }
         section { (view.render_runs()) }
