@@ -112,6 +112,8 @@ const ONE_HOST: &[Scenario<Bench>] = scenarios![
 const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     // The longest ones begin first, so that all fleets end at about the same time.
     week::a_week_loses_nothing,
+    data::a_push_puts_the_shop_online,
+    data::a_repository_is_read_with_a_deploy_key,
     monitoring::twelve_incidents_are_reported_once_and_their_remedies_work,
     monitoring::ordinary_work_sends_no_alarm,
     monitoring::a_team_hears_of_its_port_and_of_a_lost_quorum,

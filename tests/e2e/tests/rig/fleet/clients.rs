@@ -32,7 +32,13 @@ pub(crate) fn head(at: Ipv4Addr, host: &str, path: &str) -> Result<(u16, String)
     Ok((status, head))
 }
 
-fn ask(at: Ipv4Addr, port: u16, host: &str, path: &str) -> Result<(u16, String), String> {
+/// Requests a path of `host` without TLS and returns the status and the whole response.
+pub(super) fn ask(
+    at: Ipv4Addr,
+    port: u16,
+    host: &str,
+    path: &str,
+) -> Result<(u16, String), String> {
     let timeout = Duration::from_secs(2);
     let exchange = || -> std::io::Result<String> {
         let at = SocketAddr::new(at.into(), port);

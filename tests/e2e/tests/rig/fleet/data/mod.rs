@@ -26,6 +26,7 @@ mod postgres;
 mod previews;
 mod project;
 mod protection;
+mod repos;
 mod tasks;
 mod testbed;
 mod transfers;
@@ -62,6 +63,7 @@ pub(crate) use previews::five_previews_run_beside_production_and_expire;
 pub(crate) use protection::{
     a_drill_fails_unless_the_backup_is_of_use, five_commands_bring_back_what_one_has_protected,
 };
+pub(crate) use repos::{a_push_puts_the_shop_online, a_repository_is_read_with_a_deploy_key};
 pub(crate) use tasks::tasks_restore_and_repair_a_database_and_leave_nothing;
 use testbed::Testbed;
 pub(crate) use transfers::{
