@@ -18,6 +18,7 @@ pub mod failover;
 pub mod invariants;
 pub mod ledger;
 pub mod reports;
+pub mod repos;
 pub mod run;
 pub mod runner;
 pub mod sabotage;

@@ -49,6 +49,9 @@ struct Arguments {
     /// Runs a floating address and DNS records through faults and planned work.
     #[arg(long, conflicts_with_all = ["sabotage", "ledger", "failover", "reports"])]
     edge: bool,
+    /// Runs an operator who deploys by pushing to a Git repository, through faults and planned work.
+    #[arg(long, conflicts_with_all = ["sabotage", "ledger", "failover", "reports", "edge"])]
+    repos: bool,
     /// Breaks an invariant on purpose.
     #[arg(long, value_enum)]
     sabotage: Option<Sabotage>,
@@ -60,6 +63,8 @@ impl Arguments {
             RunKind::Failover
         } else if self.edge {
             RunKind::Edge
+        } else if self.repos {
+            RunKind::Repos
         } else if self.reports {
             RunKind::Reports
         } else if self.ledger {
@@ -106,6 +111,7 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
         RunKind::Ledger => Ok(jaco_sim::ledger::run(options)),
         RunKind::Failover => Ok(jaco_sim::failover::run(options)),
         RunKind::Reports => Ok(jaco_sim::reports::run(options)),
+        RunKind::Repos => Ok(jaco_sim::repos::run(options)),
         RunKind::Edge => Ok(jaco_sim::edge::run(options)),
     };
     let run = run.spawn(simulate).map(std::thread::JoinHandle::join);

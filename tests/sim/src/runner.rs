@@ -38,6 +38,8 @@ pub enum RunKind {
     Reports,
     /// Faults and planned work around a floating address and DNS records.
     Edge,
+    /// Commits and manual changes, with faults and planned work.
+    Repos,
 }
 
 impl RunKind {
@@ -51,6 +53,7 @@ impl RunKind {
             Self::Failover => vec!["--failover"],
             Self::Reports => vec!["--reports"],
             Self::Edge => vec!["--edge"],
+            Self::Repos => vec!["--repos"],
         }
     }
 }

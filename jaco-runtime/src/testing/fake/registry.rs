@@ -15,6 +15,14 @@ impl FakeRuntime {
         self
     }
 
+    /// Adds an image that can be sent to other engines. Its content depends only on its name.
+    #[doc(hidden)]
+    pub fn add_built_image(&self, name: &str) {
+        let digest = format!("sha256:{}", jaco_model::model::Digest::of(name.as_bytes()));
+        self.lock().registry.insert(name.to_owned(), vec![digest]);
+        self.add_pulled_image(name);
+    }
+
     /// Lets the registries refuse all questions for a digest with this message, or answer them again. Pulls work.
     pub fn refuse_questions(&self, message: Option<&str>) -> &Self {
         self.lock().registry_refusal = message.map(str::to_owned);

@@ -7,4 +7,5 @@ mod cluster;
 mod data;
 mod hundred_nodes;
 mod reports;
+mod repos;
 mod seeds;

@@ -72,6 +72,14 @@ fn clients_find_the_cluster_in_the_first_seeds() {
     }
 }
 
+#[test]
+fn each_commit_is_applied_once_in_the_first_seeds() {
+    for seed in 1..=6 {
+        let ran = run_one(program(), seed, RunKind::Repos).unwrap();
+        assert!(ran.ok, "seed {seed}: {}", ran.output);
+    }
+}
+
 fn program() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_jaco-sim"))
 }

@@ -14,9 +14,10 @@ use jaco_api::{
 use jaco_engine::{
     admission::{NodeInventory, VolumeQuery},
     contents::ContentStore,
+    node::NodeRepos,
     rpc::{
-        Archive, CommandInput, Containers, Duplex, IncomingArchive, Measurement, RunningCommand,
-        VolumeData,
+        Archive, CommandInput, Containers, Duplex, IncomingArchive, Measurement, OwnImages,
+        RunningCommand, VolumeData,
     },
 };
 
@@ -40,6 +41,14 @@ impl Containers for RelayedStorage {
 
     fn volume_data(&self) -> Option<Arc<dyn VolumeData>> {
         Some(Arc::clone(&self.data))
+    }
+
+    fn repos(&self) -> Option<Arc<NodeRepos>> {
+        self.own.upgrade()?.repos()
+    }
+
+    fn own_images(&self) -> Option<Arc<dyn OwnImages>> {
+        self.own.upgrade()?.own_images()
     }
 
     fn contents(&self) -> Option<Arc<ContentStore>> {

@@ -1,0 +1,111 @@
+//! Tests the commits that would harm data, or undo an operator's work.
+
+use jaco_api::model::Hazard;
+use jaco_client::Apply;
+
+use super::*;
+
+#[tokio::test(start_paused = true)]
+async fn a_commit_that_detaches_a_volume_or_adds_a_writer_changes_nothing() {
+    let git = start(RepoOptions::new(), &[(SHOP, DATABASE)]).await;
+    let before = list_containers(&git);
+    let second = "{two: {image: 'postgres:15', volumes: ['data:/var/lib/postgresql/data']}, db:";
+    for (from, to, hazard) in [
+        ("data:", "new:", Hazard::VolumeDetached),
+        ("'data:", "'./data:", Hazard::VolumeDetached),
+        ("'data:/var/lib/postgresql/data'", "", Hazard::VolumeDetached),
+        ("/var/lib/postgresql/data", "/srv", Hazard::VolumeDetached),
+        ("data: {}", "data: {name: other}", Hazard::VolumeDetached),
+        ("{image", "{deploy: {replicas: 2}, image", Hazard::VolumeShared),
+        ("{db:", second, Hazard::VolumeShared),
+    ] {
+        push(&git, &[(SHOP, &DATABASE.replace(from, to))]).await;
+        assert_eq!(git.stack("shop").hazards, [hazard].into(), "{to}: {:?}", git.stack("shop"));
+        assert_eq!(list_containers(&git), before);
+    }
+
+    push(&git, &[(SHOP, DATABASE)]).await;
+    assert_state(&git, "shop", StackState::Deployed, "");
+    assert_eq!(git.list_applied("shop").len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_renamed_directory_does_not_start_on_empty_volumes() {
+    let git = start(RepoOptions::new(), &[(SHOP, DATABASE)]).await;
+    let before = list_containers(&git);
+
+    push(&git, &[(SHOP, ""), ("store/compose.yaml", &format!("name: shop\n{DATABASE}"))]).await;
+    assert_state(&git, "shop", StackState::Deployed, "");
+    assert_eq!(list_containers(&git), before);
+
+    push(&git, &[("store/compose.yaml", DATABASE)]).await;
+    assert_state(&git, "store", StackState::Blocked, "the data of shop");
+    assert_eq!(list_containers(&git), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_confirmation_covers_only_the_commit_that_the_operator_has_seen() {
+    let git = start(RepoOptions::new(), &[(SHOP, DATABASE)]).await;
+    push(&git, &[(SHOP, &DATABASE.replace("data:", "new:"))]).await;
+    git.forge.push("main", &[(SHOP, &DATABASE.replace("data:", "newer:"))]);
+
+    git.sync(SyncOptions::new().with_allowed(&[Hazard::VolumeDetached])).await;
+    assert_state(&git, "shop", StackState::Blocked, "shop/newer");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_commit_that_has_waited_does_not_start_what_was_stopped_since() {
+    let git = start(RepoOptions::new().with_allow_builds(true), &[(SHOP, &render_web(1))]).await;
+    push(&git, &[(SHOP, "services: {web: {build: .}}"), ("shop/Dockerfile", "FROM a")]).await;
+    git.site.client().stop(&named("shop")).await.unwrap();
+
+    git.label_builders().await;
+    git.pass(POLLS).await;
+    assert_state(&git, "shop", StackState::Blocked, "stopped after this commit");
+    assert!(list_containers(&git).is_empty());
+    assert_eq!(git.list_problems().await[0].command, "jaco repo sync infra shop --force");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deployment_is_taken_over_only_by_its_own_project() {
+    let git = start(RepoOptions::new(), &[("blog/compose.yaml", &render_web(1))]).await;
+    let files =
+        Apply { jaco: "deployment: shop".into(), compose: DATABASE.into(), ..Apply::default() };
+    git.site.client().apply(files).await.unwrap();
+
+    push(&git, &[(SHOP, &render_web(1)), ("shop/jaco.yaml", "deployment: shop")]).await;
+    assert_eq!(git.stack("shop").hazards, [Hazard::ProjectReplaced].into());
+
+    let commit = push(&git, &[(SHOP, DATABASE)]).await;
+    assert_eq!(git.site.client().commits(&named("shop")).await.unwrap(), [(1, commit)].into());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_force_push_is_deployed_and_a_deleted_branch_changes_nothing() {
+    let git = start(RepoOptions::new(), &[(SHOP, &render_web(1))]).await;
+    let first = git.stack("shop").commit;
+    push(&git, &[(SHOP, &render_web(2))]).await;
+
+    git.forge.reset("main", Some(&first));
+    git.pass(POLLS).await;
+    assert!(show(&git, "shop").await.contains("app:1"));
+
+    git.forge.push("trunk", &[(SHOP, &render_web(3))]);
+    git.forge.reset("main", None);
+    git.pass(POLLS).await;
+    assert!(git.list_problems().await[0].cause.contains("there is no branch main"));
+    assert_eq!(git.stack("shop").active_commit, Some(first));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restored_cluster_deploys_nothing_until_it_is_told_to() {
+    let mut git = start(RepoOptions::new(), &[(SHOP, &render_web(1))]).await;
+    Box::pin(git.restore()).await;
+    git.forge.push("main", &[(SHOP, &render_web(2))]);
+    git.pass(POLLS).await;
+    assert_eq!(git.list_applied("shop").len(), 1);
+    assert_eq!(git.list_problems().await[0].command, "jaco repo sync infra");
+
+    git.sync(SyncOptions::new()).await;
+    assert_eq!(git.list_applied("shop").len(), 2);
+}
