@@ -15,7 +15,7 @@ pub enum GitError {
     NotInstalled(&'static str),
     /// The daemon cannot drop its privileges.
     #[error(
-        "cannot run a tool as an unprivileged user: {0}; the service needs CAP_SETUID and CAP_SETGID"
+        "cannot drop privileges: {0}; the service needs CAP_SETUID and CAP_SETGID"
     )]
     Privileges(#[source] io::Error),
     /// Temporary files or processes cannot be used.

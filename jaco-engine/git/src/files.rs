@@ -57,6 +57,10 @@ impl CommitFiles {
     }
 
     pub(crate) fn resolve(&self, path: &Path, follows_last: bool) -> io::Result<PathBuf> {
+        // This is what remains of `/` without its final slash.
+        if path.as_os_str().is_empty() {
+            return Err(refuse_outside());
+        }
         let absolute = self.root.join(path);
         let relative = absolute.strip_prefix(&self.root).map_err(|_| refuse_outside())?;
         self.tree.resolve(relative, follows_last)

@@ -58,7 +58,7 @@ impl NodeRepos {
             biased;
             built = build => built,
             _ = states.wait_until(is_unfit) => {
-                let message = format!("{} was lost, drained or full during the build", builder.name);
+                let message = format!("the builder {} is down, drained or full", builder.name);
                 Err(ApiError::new(ErrorCode::NodeUnreachable, message))
             }
         }

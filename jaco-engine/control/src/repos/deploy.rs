@@ -214,7 +214,8 @@ impl StackAttempt<'_, '_> {
             _ => RefusalKind::Cluster,
         };
         let commit = self.record.commit.short_id();
-        tracing::warn!(repo = %self.pass.name, deployment = %name, commit, reason, "refused a commit");
+        let repo = self.pass.name;
+        tracing::warn!(%repo, deployment = %name, commit, reason, "refused a commit");
         StackProgress::Refused(kind, reason)
     }
 

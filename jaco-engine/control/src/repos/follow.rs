@@ -10,12 +10,13 @@ use super::{
     NodeRepos,
     pass::{PollHistory, SyncPass},
 };
-use crate::state::State;
+use crate::{retry::Backoff, state::State};
 
 /// The shortest time between two polls, however many webhooks arrive.
 const MIN_PAUSE: Duration = Duration::from_millis(500);
 /// The pause after a poll whose results could not be recorded.
-const RETRY_DELAY: Duration = Duration::from_secs(2);
+const FIRST_RETRY_DELAY: Duration = Duration::from_secs(1);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 impl NodeRepos {
     /// Follows the repositories whenever this node is the leader.
@@ -74,15 +75,17 @@ impl NodeRepos {
         let trigger = self.triggers.find(name);
         let mut history = PollHistory::default();
         let mut waiting = Vec::new();
+        let mut backoff = Backoff::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
         loop {
             let began = Instant::now();
             waiting.append(&mut trigger.waiting.lock_anyway());
             let is_manual = waiting.iter().any(|operator| !operator.is_closed());
             if let Err(error) = SyncPass::run(self, name, &mut history, is_manual).boxed().await {
                 tracing::info!(repo = %name, %error, "the poll was interrupted, and begins again");
-                sleep(RETRY_DELAY).await;
+                sleep(backoff.pause()).await;
                 continue;
             }
+            backoff.reset();
 
             for operator in waiting.drain(..) {
                 // The operator may have given up.

@@ -41,7 +41,16 @@ impl Redactor {
     pub(super) fn redact(&self, text: &str) -> String {
         let mut text = text.replace(&self.root, "");
         for ((_, value), name) in &self.names {
-            text = text.replace(value, &format!("${{{name}}}"));
+            let placeholder = format!("${{{name}}}");
+            text = text.replace(value, &placeholder);
+
+            // An error quotes only the beginning of a long value.
+            if text.contains('…') {
+                let ends = (MIN_SECRET_BYTES..value.len().min(MAX_MESSAGE_CHARS)).rev();
+                for beginning in ends.filter_map(|end| value.get(..end)) {
+                    text = text.replace(&format!("{beginning}…"), &placeholder);
+                }
+            }
         }
         shorten(&remove_colours(&text))
     }

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    panic::AssertUnwindSafe,
     sync::Arc,
     time::Duration,
 };
@@ -108,7 +109,10 @@ impl<'a> SyncPass<'a> {
         let repo = repo.ok_or_else(|| repo_not_found(name))?;
         let mut pass = Self { node, name, repo, history, is_manual };
 
-        let failure = match pass.sync_branches().await {
+        // A commit that trips up a parser must not end the polling of all repositories.
+        let result = AssertUnwindSafe(pass.sync_branches()).catch_unwind().await;
+        let crashed = |_| Err(unreadable("JACO has a bug; the leader's log has the details"));
+        let failure = match result.unwrap_or_else(crashed) {
             Ok(()) => None,
             Err(error) if is_unreadable(&error) => Some(shorten(&error.message)),
             Err(error) => return Err(error),

@@ -17,7 +17,7 @@ use serde_json::Value as Json;
 
 use super::{
     NodeRepos,
-    messages::{Redactor, describe_error, to_api_error},
+    messages::{Redactor, describe_error},
 };
 use crate::{
     admission::repos::{RepoConfig, compile_globs, create_principal, unreadable},
@@ -84,7 +84,7 @@ impl StackReader {
 
         let client = node.connect(create_principal(name, settings));
         Ok(Self {
-            traefik_config: client.traefik_config().await.map_err(to_api_error)?,
+            traefik_config: client.traefik_config().await.map_err(unreadable)?,
             config: config.clone(),
             tree: Arc::new(tree),
             root_name: config.url()?.directory_name().to_owned(),

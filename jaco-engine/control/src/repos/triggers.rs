@@ -137,10 +137,11 @@ impl NodeRepos {
 
         let mut status = self.membership.raft.status();
         let mut states = self.membership.state.subscribe();
+        let removed = states.wait_until(|state| state.repo(&name).is_none());
         tokio::select! {
             result = ended => result.map_err(|_| leader_changed()),
             _ = status.wait_for(|status| !status.is_leader) => Err(leader_changed()),
-            _ = states.wait_until(|state| state.repo(&name).is_none()) => Err(repo_not_found(&name)),
+            _ = removed => Err(repo_not_found(&name)),
         }
     }
 }

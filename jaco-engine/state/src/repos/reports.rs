@@ -36,7 +36,15 @@ pub fn plan_reports(state: &State, name: &RepoName, repo: &StoredRepo) -> Report
         return plan;
     }
 
-    let stacks = describe_stacks(state, repo);
+    // A manual change does not take away a success that the forge has not heard of yet.
+    let mut stacks = describe_stacks(state, repo);
+    for stack in stacks.iter_mut().filter(|stack| stack.state == StackState::Held) {
+        let applied = stack.deployment.as_ref().and_then(|name| repo.applied.get(name));
+        if applied.is_some_and(|own| own.has_succeeded && own.commit == stack.commit) {
+            stack.state = StackState::Deployed;
+        }
+    }
+
     let wanted = Vec::from_iter(stacks.iter().filter_map(|own| describe_result(state, name, own)));
     for (context, reported) in &repo.reported {
         let next = wanted.iter().find(|status| status.context == *context);

@@ -4,9 +4,7 @@ use crate::source_text::{self, contains_word, shipped_sources, workspace};
 
 /// Modules that decide, relative to the workspace.
 const DECIDING: &[&str] = &[
-    "bins/jaco/src/builds/arguments.rs",
     "bins/jaco/src/builds/plan.rs",
-    "bins/jaco/src/builds/platform.rs",
     "bins/jaco/src/daemon_start.rs",
     "bins/jaco/src/output/layout.rs",
     "bins/jaco/src/upgrades/decide.rs",

@@ -53,7 +53,8 @@ pub(in crate::admission) fn review_preview(
                 if facts.commit.as_ref().is_some_and(|commit| commit.withholds_secrets) {
                     return refuse(
                         format!("the preview of a branch cannot use {}", found.resource),
-                        "assign it with `jaco secret set --deployments`, or pass `--preview-secrets`",
+                        "assign it with `jaco secret set --deployments`, or run \
+                         `jaco repo set --preview-secrets`",
                     );
                 }
                 let hint = "`jaco secret set --deployments` limits who may use it".to_owned();

@@ -296,12 +296,14 @@ impl StorageChoice<'_> {
             .state
             .deployment(name)
             .is_some_and(|d| !matches!(d.phase, DeploymentPhase::Deleting { .. }));
-        // A repository knows its deployments, but a new directory may have any name.
-        let (may_be_another, origin) = match &self.facts.commit {
-            Some(commit) => (commit.takes_over, "which this repository has not created"),
-            None => (self.facts.named_after_directory, "whose name comes from the directory"),
+        // A new directory of a repository may name any deployment.
+        let takes_over = self.facts.commit.as_ref().is_some_and(|commit| commit.takes_over);
+        let origin = if takes_over {
+            "which this repository has not created"
+        } else {
+            "whose name comes from the directory"
         };
-        if !stays || !may_be_another {
+        if !stays || !(takes_over || self.facts.named_after_directory) {
             return;
         }
         let Some(in_force) = self.in_force else { return };
@@ -323,7 +325,8 @@ impl StorageChoice<'_> {
             return;
         };
         let message = format!(
-            "the deployment {name}, {origin}, has none of this file's {lacking}; {} would be removed",
+            "the deployment {name}, {origin}, \
+             has none of this file's {lacking}; {} would be removed",
             list_names(removed)
         );
         let hint = "if this is another project, give it a `name` in the compose file".to_owned();

@@ -60,7 +60,8 @@ impl DeploymentExplainer<'_> {
     fn explain_deployment(&self) -> Explanation {
         let DeploymentStatus { name, state, revision, reason, services, .. } = self.deployment;
         let subject = ExplanationSubject::Deployment(name.clone());
-        let state = append_reason(format!("{state} at revision {revision}"), reason.as_ref());
+        let mut state = append_reason(format!("{state} at revision {revision}"), reason.as_ref());
+        state.extend(self.describe_commit());
 
         let mut explanation = begin_explanation(&subject, state);
         for service in services {
@@ -68,6 +69,16 @@ impl DeploymentExplainer<'_> {
         }
         explanation.happened = self.list_recent_events(|_| true);
         explanation
+    }
+
+    /// Describes the progress of the last commit, if the deployment comes from a repository.
+    fn describe_commit(&self) -> Option<String> {
+        let name = &self.deployment.name;
+        let repo = self.state.find_repo_of(name)?;
+        let stacks = summary::repos::describe_stacks(self.state, self.state.repo(repo)?);
+        let stack = stacks.iter().find(|stack| stack.deployment.as_ref() == Some(name))?;
+        let text = format!("; commit {} of {repo} is {}", stack.commit.short_id(), stack.state);
+        Some(append_reason(text, stack.reason.as_ref()))
     }
 
     fn explain_service(&self, service: &ServiceStatus) -> Explanation {
