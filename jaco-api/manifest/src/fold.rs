@@ -20,7 +20,7 @@ pub(crate) mod profiles;
 mod project;
 mod sent;
 mod traefik;
-mod unset;
+pub(crate) mod unset;
 mod variables;
 
 use std::rc::Rc;

@@ -49,6 +49,10 @@ fn list_stack(visit: &Visit, repo: &RepoStatus, stack: &StackStatus) -> [Markup;
     let is_behind =
         stack.state != StackState::Deployed && stack.active_commit.as_ref() != Some(&stack.commit);
     let branch = stack.preview_branch.as_ref().unwrap_or(&repo.branch);
+    let source = match stack.path.as_str() {
+        "." => branch.clone(),
+        path => format!("{branch}: {path}"),
+    };
 
     [
         match (&stack.deployment, &stack.active_commit) {
@@ -63,7 +67,7 @@ fn list_stack(visit: &Visit, repo: &RepoStatus, stack: &StackStatus) -> [Markup;
             (note(stack.reason.as_ref().or(repo.problem.as_ref())))
         },
         html! { @if let Some(commit) = &stack.active_commit { (render_commit(commit)) } },
-        html! { (repo.name) (note(Some(format!("{branch}: {}", stack.path)))) },
+        html! { (repo.name) (note(Some(source))) },
         html! {
             @if let (Some(name), Some(_)) = (&stack.deployment, &stack.builder) {
                 a href=(link_to("build", name.as_str())) { "Build log" }

@@ -14,9 +14,7 @@ pub enum GitError {
     #[error("`{0}` is not installed; install it on every node")]
     NotInstalled(&'static str),
     /// The daemon cannot drop its privileges.
-    #[error(
-        "cannot drop privileges: {0}; the service needs CAP_SETUID and CAP_SETGID"
-    )]
+    #[error("cannot drop privileges: {0}; the service needs CAP_SETUID and CAP_SETGID")]
     Privileges(#[source] io::Error),
     /// Temporary files or processes cannot be used.
     #[error("{0}")]

@@ -1,6 +1,10 @@
 //! Recognizes files that SOPS has encrypted, and decrypts them with an age key.
 
-use std::{path::Path, time::Duration};
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    path::Path,
+    time::Duration,
+};
 
 use tokio_util::sync::CancellationToken;
 
@@ -53,7 +57,7 @@ pub(crate) fn decrypt(format: &str, content: &[u8], key: &str) -> Result<Vec<u8>
     command.arg(sandbox.locate("encrypted")).env("SOPS_AGE_KEY", key);
 
     // A file can name the key services of a cloud, which must not be used with the host's identity.
-    let nowhere = "127.0.0.1:0";
+    let nowhere = &SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).to_string();
     command.envs(["HTTP_PROXY", "HTTPS_PROXY", "GCE_METADATA_HOST"].map(|name| (name, nowhere)));
     command.env("AWS_EC2_METADATA_DISABLED", "true");
 

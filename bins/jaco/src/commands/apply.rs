@@ -33,7 +33,8 @@ use crate::{
 - protection-weakened: a lower `keep` may delete backups of a volume
 - volume-left-out: only for a restore, which lacks a volume to which the same container writes
 - volume-replaced: only for `volume undelete`, which would replace a volume
-- volume-detached: only for `repo sync`, whose commit takes a service's data away from it")]
+- volume-detached: only for `repo sync`, whose commit takes a service's data away from it
+- variable-lost: only for `repo sync`, whose commit lacks a variable that has had a value")]
 pub struct ApplyArgs {
     #[command(flatten)]
     #[allow(missing_docs)]

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::variables::reference;
 use crate::{
+    Diagnostic,
     report::{Mark, ProblemList, cut, list_quoted},
     yaml::{Value, YamlNode},
 };
@@ -76,6 +77,12 @@ fn describe(names: &[&str]) -> String {
 pub(super) fn describe_replacement(names: &[&str]) -> String {
     let replacement = if names.len() == 1 { "an empty string" } else { "empty strings" };
     format!("{}; using {replacement}", describe(names))
+}
+
+/// Returns whether a warning says that an empty string has replaced a variable.
+#[must_use]
+pub fn reports_unset_variable(warning: &Diagnostic) -> bool {
+    warning.message.contains(" not set; using ")
 }
 
 /// Returns the positions of all values outside extensions and unused entries.

@@ -40,6 +40,8 @@ pub enum Hazard {
     VolumeReplaced,
     /// A commit would take a service's data away from it. For an apply by hand, this is a warning.
     VolumeDetached,
+    /// A commit would deploy a service without the value that a variable has had.
+    VariableLost,
 }
 
 impl Hazard {
@@ -55,6 +57,7 @@ impl Hazard {
         Self::VolumeLeftOut,
         Self::VolumeReplaced,
         Self::VolumeDetached,
+        Self::VariableLost,
     ];
 
     /// Returns the stable name, as `--allow` takes it.
@@ -71,6 +74,7 @@ impl Hazard {
             Self::VolumeLeftOut => "volume-left-out",
             Self::VolumeReplaced => "volume-replaced",
             Self::VolumeDetached => "volume-detached",
+            Self::VariableLost => "variable-lost",
         }
     }
 

@@ -289,6 +289,9 @@ impl<'a> RequestedManifest<'a> {
         warnings.extend(grant.warnings);
         warnings.extend(shared::find_duplicate_names(state, &document));
         warnings.extend(choice.warnings);
+        if let (Some(commit), Some(active)) = (&facts.commit, &in_force) {
+            warnings.extend(commit.find_lost_variables(active, &document));
+        }
         warnings.extend(dumps::review_dumps(state, &document)?);
         let (services, documents) = seal_containers(state, keyring, &mut document);
         let mut command = ApplyDefinition {

@@ -134,6 +134,7 @@ impl StackAttempt<'_, '_> {
             source: CommitSource { repo: self.pass.name.clone(), version: repo.version, key },
             is_forced: self.record.approval.is_forced,
             takes_over: !repo.applied.contains_key(&self.stack.deployment),
+            has_unset_variables: self.stack.has_unset_variables,
             withholds_secrets: !repo.settings.preview_secrets,
         };
         let principal = self.create_principal();
@@ -202,19 +203,31 @@ impl StackAttempt<'_, '_> {
         let intervention = state.find_newer_intervention(&self.pass.repo, &self.record);
         let hazards = error.hazards();
 
-        let mut reason = self.stack.redactor.redact(&describe_error(error));
+        let repo = self.pass.name;
+        let description = match error {
+            // The usual advice is about tokens.
+            Error::Api(ApiError { code: ErrorCode::PrivilegeDenied, message, .. }) => {
+                format!("{message}; `jaco repo set {repo} --allow-privileged` permits this")
+            }
+            other => describe_error(other),
+        };
+
+        let mut reason = self.stack.redactor.redact(&description);
         let kind = match (error, intervention) {
             (Error::Manifest(_), _) => RefusalKind::Invalid,
             _ if error.subcode() == Some(ErrorSubcode::BuildFailed) => RefusalKind::Build,
             _ if !hazards.is_empty() => RefusalKind::Hazards(hazards.into_iter().collect()),
             (_, Some(change)) => {
-                reason = format!("{name} was {change} after this commit had arrived");
+                reason = if self.record.is_reconfigured {
+                    format!("{name} was {change}, which the repository's new options would undo")
+                } else {
+                    format!("{name} was {change} after this commit had arrived")
+                };
                 RefusalKind::Overtaken
             }
             _ => RefusalKind::Cluster,
         };
         let commit = self.record.commit.short_id();
-        let repo = self.pass.name;
         tracing::warn!(%repo, deployment = %name, commit, reason, "refused a commit");
         StackProgress::Refused(kind, reason)
     }

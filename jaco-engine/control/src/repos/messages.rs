@@ -79,10 +79,6 @@ pub(super) fn describe_error(error: &Error) -> String {
     match error {
         Error::Manifest(ManifestError::Invalid(problems)) => describe_problems(problems),
         Error::Api(error) if !error.diagnostics.is_empty() => describe_problems(&error.diagnostics),
-        // The usual advice is about tokens.
-        Error::Api(ApiError { code: ErrorCode::PrivilegeDenied, message, .. }) => {
-            format!("{message}; `jaco repo set --allow-privileged` permits this")
-        }
         Error::Api(error) => add_hint(&error.message, error.details.get("hint")),
         other => other.to_string(),
     }

@@ -7,6 +7,7 @@ use jaco_api::{
     manifest::{
         COMPOSE_FILE_NAMES, UNBUILT_IMAGE,
         builds::{list_buildable, share_images},
+        reports_unset_variable,
     },
     model::{BindAllowlist, DeploymentName, GitCommit, RepoName},
 };
@@ -20,7 +21,7 @@ use super::{
     messages::{Redactor, describe_error},
 };
 use crate::{
-    admission::repos::{RepoConfig, compile_globs, create_principal, unreadable},
+    admission::repos::{RepoConfig, create_principal, unreadable},
     state::{StackFingerprint, covers},
 };
 
@@ -45,10 +46,12 @@ pub(super) struct StackManifest {
     pub(super) document: Json,
     pub(super) recipes: BTreeMap<String, BuildRecipe>,
     pub(super) redactor: Redactor,
+    pub(super) has_unset_variables: bool,
 }
 
 /// Reads the stacks of one commit.
 pub(super) struct StackReader {
+    repo: RepoName,
     config: RepoConfig,
     tree: Arc<CommitTree>,
     root_name: String,
@@ -77,7 +80,7 @@ impl StackReader {
             variables.extend(secrets.preview_variables.clone());
         }
         let sops_key = match secrets.sops_key.as_str() {
-            "" => Err("store the key with `jaco repo set --sops-key-file`"),
+            "" => Err("store the key with `jaco repo set NAME --sops-key-file FILE`"),
             _ if !gets_secrets => Err("a preview gets the key only with `--preview-secrets`"),
             key => Ok(key.to_owned()),
         };
@@ -85,6 +88,7 @@ impl StackReader {
         let client = node.connect(create_principal(name, settings));
         Ok(Self {
             traefik_config: client.traefik_config().await.map_err(unreadable)?,
+            repo: name.clone(),
             config: config.clone(),
             tree: Arc::new(tree),
             root_name: config.url()?.directory_name().to_owned(),
@@ -104,22 +108,14 @@ impl StackReader {
     }
 
     fn list_directories(&self) -> Result<Vec<&str>, ApiError> {
-        let settings = &self.config.settings;
-        let has_own_paths = self.preview.is_some() && !settings.preview_paths.is_empty();
-        let globs = if has_own_paths { &settings.preview_paths } else { &settings.paths };
-        let matcher = compile_globs(globs)?;
-
-        // As in a shell, `*` does not match the directory itself.
-        let includes_root = globs.is_empty() || globs.iter().any(|own| own == "." || own == "**");
-        let is_selected =
-            |path: &&str| if *path == "." { includes_root } else { matcher.is_match(path) };
+        let is_selected = self.config.compile_paths(self.preview.is_some())?;
         let has_manifest = |path: &&str| {
             let mut names = COMPOSE_FILE_NAMES.into_iter().chain(["jaco.yaml"]);
             names.any(|name| self.tree.may_contain(&Path::new(path).join(name)))
         };
 
-        let paths =
-            Vec::from_iter(self.tree.list_directories().filter(is_selected).filter(has_manifest));
+        let selected = self.tree.list_directories().filter(|path| is_selected(path));
+        let paths = Vec::from_iter(selected.filter(has_manifest));
         if paths.len() > MAX_STACKS {
             return Err(unreadable(format!("more than {MAX_STACKS} directories match `--path`")));
         }
@@ -172,7 +168,16 @@ impl StackReader {
 
         let head = self.tree.commit().clone();
         let redactor = Redactor::new(&self.variables, files);
-        Ok(StackManifest { deployment, head, manifest, document, recipes, redactor })
+        let has_unset_variables = checked.warnings.iter().any(reports_unset_variable);
+        Ok(StackManifest {
+            deployment,
+            head,
+            manifest,
+            document,
+            recipes,
+            redactor,
+            has_unset_variables,
+        })
     }
 
     fn open_manifest(&self, files: &Arc<CommitFiles>, path: &str) -> Result<Manifest, String> {
@@ -217,7 +222,8 @@ impl StackReader {
             }
             if !may_build {
                 return Err(format!(
-                    "service {name} has `build`; permit builds with `jaco repo set --allow-builds`"
+                    "service {name} has `build`; `jaco repo set {} --allow-builds` permits this",
+                    self.repo
                 ));
             }
 

@@ -112,8 +112,8 @@ impl ApplyDefinition {
 
         // The files now are what an automatic rollback has restored, so nothing is left to report.
         if let Some(rollout) = row.rollout.as_mut()
-            && rollout.phase == RolloutPhase::Failed
-            && rollout.failures.is_empty()
+            && (rollout.phase == RolloutPhase::RollingBack
+                || (rollout.phase == RolloutPhase::Failed && rollout.failures.is_empty()))
             && tx.view().supports(Feature::ProblemRecords)
         {
             rollout.reason = None;

@@ -10,7 +10,7 @@ pub(crate) mod tests;
 
 use std::sync::Arc;
 
-use jaco_model::model::{BUILDER_LABEL, Digest, Node, NodeId, NodeName, NodeStatus};
+use jaco_model::model::{BUILDER_LABEL, Digest, Node, NodeId, NodeName, NodeStatus, units};
 
 pub use self::{
     reports::{ReportPlan, list_new_successes, plan_reports},
@@ -41,10 +41,11 @@ pub fn choose_builder<'a>(
         ));
     }
 
+    let names = units::join(builders.iter().map(|node| &node.name));
     builders.retain(|node| can_build(node));
     let rank = |node: &&Arc<Node>| (Some(&node.name) != previous, node.id == leader);
     let chosen = builders.into_iter().min_by_key(rank);
-    chosen.ok_or_else(|| "every node that builds images is down, drained or full".to_owned())
+    chosen.ok_or_else(|| format!("every node that builds images is down, drained or full: {names}"))
 }
 
 /// Returns whether a node may begin or continue a build. A cordoned node can be reserved for builds.

@@ -50,6 +50,7 @@ pub fn plan_stacks(
     let mut owners: BTreeMap<_, _> =
         others.filter_map(|(key, record)| Some((record.deployment.clone()?, key))).collect();
 
+    let has_new_options = repo.branch(preview).is_some_and(|branch| branch.epoch != repo.epoch);
     let mut records = BTreeMap::new();
     for (path, mut stack) in found {
         if let Some(name) = stack.deployment.clone() {
@@ -65,9 +66,20 @@ pub fn plan_stacks(
         let by_name = stack.deployment.as_ref().and_then(|name| repo.find_stack(name));
         let previous = by_name.map(|(_, record)| record).or_else(|| find_known(&path));
         let previous = previous.filter(|record| record.deployment == stack.deployment);
-        records.insert(path, plan_stack(state, repo, previous, commit, stack));
+        let mut record = plan_stack(state, repo, previous, commit, stack);
+        if has_new_options && let Some(previous) = previous {
+            keep_holds(&mut record, previous);
+        }
+        records.insert(path, record);
     }
     records
+}
+
+/// Keeps a changed variable from undoing a manual change, unless a waiting commit may do so.
+fn keep_holds(record: &mut StackRecord, previous: &StackRecord) {
+    let was_applied = previous.progress == StackProgress::Applied;
+    record.overrides = previous.overrides.filter(|_| !was_applied);
+    record.is_reconfigured = was_applied || previous.is_reconfigured;
 }
 
 fn describe_namesake(name: &DeploymentName, owner: &StackKey) -> String {
@@ -99,6 +111,7 @@ fn plan_stack(
         }
         _ => StackRecord {
             overrides: stack.deployment.as_ref().and_then(|own| state.find_intervention(repo, own)),
+            is_reconfigured: false,
             deployment: stack.deployment,
             commit: commit.clone(),
             fingerprint: stack.fingerprint,

@@ -128,6 +128,8 @@ pub struct StackRecord {
     pub builder: Option<NodeName>,
     /// The intervention that preceded `commit`, and that it may therefore undo.
     pub overrides: Option<Intervention>,
+    /// True if new options of the repository have changed it, rather than a commit.
+    pub is_reconfigured: bool,
     /// The decisions of operators about `commit`.
     pub approval: CommitApproval,
     /// The progress of `commit`.
@@ -337,15 +339,16 @@ impl State {
         }
     }
 
-    /// Returns an intervention that is newer than a stack's commit, which must not undo it. Scaling
-    /// does not count, because applications scale all the time.
+    /// Returns an intervention that a stack's change must not undo. A commit may undo any scaling,
+    /// because applications scale all the time.
     pub fn find_newer_intervention(
         &self,
         repo: &StoredRepo,
         record: &StackRecord,
     ) -> Option<Intervention> {
         let found = self.find_intervention(repo, record.deployment.as_ref()?)?;
-        (found != Intervention::Scaled && Some(found) != record.overrides).then_some(found)
+        let counts = found != Intervention::Scaled || record.is_reconfigured;
+        (counts && Some(found) != record.overrides).then_some(found)
     }
 }
 

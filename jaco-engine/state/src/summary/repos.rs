@@ -117,9 +117,12 @@ pub(crate) fn judge_rollout(
 
     let is_replaced = base.number > applied.revision;
     if is_replaced && base.commit.as_ref() != Some(&applied.commit) {
+        let is_ending =
+            row.rollout.as_ref().is_some_and(|own| own.phase == RolloutPhase::RollingBack);
+        let verdict = if is_ending { "being rolled back" } else { "rolled back" };
         return match (base.origin, state.find_undone_update(row)) {
-            (_, Some(undone)) => Err(format!("rolled back: {}", undone.reason)),
-            (RevisionOrigin::AutoRollback(_), None) => Err("rolled back".to_owned()),
+            (_, Some(undone)) => Err(format!("{verdict}: {}", undone.reason)),
+            (RevisionOrigin::AutoRollback(_), None) => Err(verdict.to_owned()),
             _ => Ok(false),
         };
     }
@@ -128,7 +131,9 @@ pub(crate) fn judge_rollout(
     }
 
     let status = super::deployment::status(state, row);
+    // A failure without a reason belongs to an earlier commit, which this one has reverted.
     let rollout = row.rollout.as_ref();
+    let rollout = rollout.filter(|own| own.phase != RolloutPhase::Failed || own.reason.is_some());
     match (status.state, rollout.map(|rollout| &rollout.phase)) {
         (_, Some(RolloutPhase::Rolling | RolloutPhase::RollingBack)) => Ok(false),
         (DeploymentState::Active | DeploymentState::Scheduled, _) => Ok(true),

@@ -4,9 +4,11 @@ mod logs;
 mod options;
 mod sync;
 
+use std::collections::BTreeSet;
+
 use clap::{Args, Subcommand};
 use jaco_api::{
-    model::{BUILDER_LABEL, RepoName, RepoStatus, repo_not_found},
+    model::{BUILDER_LABEL, RepoName, RepoStatus, repo_not_found, units},
     pb,
 };
 use jaco_client::{Client, ConfiguredRepo};
@@ -140,16 +142,23 @@ async fn configure(
         client.node(node).await?;
     }
 
-    let known_keys = Vec::from_iter(client.repos().await?.into_iter().map(|repo| repo.deploy_key));
+    let known = client.repos().await?;
     let configured = send(options).await?;
     let repo = &configured.repo;
+    let previous = known.iter().find(|own| own.name == repo.name);
+    if let Some(previous) = previous {
+        warn_about_removed_variables(previous, repo, out);
+    }
+
     out.result(&configured, |out| {
         out.line(&format!("{verb} repository {}", repo.name))?;
-        if let Some(fingerprint) = &repo.host_key {
+        if let Some(fingerprint) = &repo.host_key
+            && previous.is_none_or(|old| old.host_key != repo.host_key)
+        {
             out.line(&format!("Pinned host key: {fingerprint}"))?;
         }
         if let Some(key) = &repo.deploy_key
-            && !known_keys.contains(&repo.deploy_key)
+            && previous.is_none_or(|old| old.deploy_key != repo.deploy_key)
         {
             out.line(&format!("Add this deploy key to the repository:\n{key}"))?;
         }
@@ -169,6 +178,19 @@ async fn configure(
     match limit {
         Some(limit) => sync::deploy_first(&repo.name, limit, client, out).await,
         None => Ok(()),
+    }
+}
+
+fn warn_about_removed_variables(previous: &RepoStatus, repo: &RepoStatus, out: &Output) {
+    for option in ["env-file", "preview-env-file"] {
+        let [old, new] = [previous, repo].map(|own| {
+            let names = own.options.get(option).into_iter();
+            names.flat_map(|all| all.split(',').map(str::trim)).collect::<BTreeSet<_>>()
+        });
+        let removed = units::join(old.difference(&new));
+        if !removed.is_empty() {
+            out.warn(&format!("--{option} replaces all variables, so these are gone: {removed}"));
+        }
     }
 }
 

@@ -113,6 +113,9 @@ pub(super) struct RepoArgs {
 }
 
 fn parse_size(text: &str) -> Result<u64, &'static str> {
+    if text.is_empty() {
+        return Ok(0);
+    }
     units::parse_bytes(text).ok_or("expected a size such as 500m or 2g")
 }
 

@@ -66,14 +66,14 @@ pub(super) async fn deploy_first(
         match sync(&args, client, out).await {
             Err(Error::Client(jaco_client::Error::Api(error)))
                 if error.subcode() == Some(ErrorSubcode::RepoUnreadable)
-                    && Instant::now() + ACCESS_RETRY_DELAY < deadline
+                    && Instant::now() < deadline
                     && find(name, client).await?.commit.is_none() =>
             {
                 if error.message != shown {
                     out.say(&format!("Waiting: {}", error.message));
                     shown = error.message;
                 }
-                sleep(ACCESS_RETRY_DELAY).await;
+                sleep(ACCESS_RETRY_DELAY.min(deadline - Instant::now())).await;
             }
             result => return check_result(&args, &result?),
         }
@@ -174,7 +174,7 @@ fn check_result(args: &SyncArgs, repo: &RepoStatus) -> Result<(), Error> {
     }
 
     let combined = failures.into_iter().reduce(|mut first, next| {
-        first.message = format!("{}\n{}", first.message, next.message);
+        first.message = format!("{}; {}", first.message, next.message);
         first
     });
     combined.map_or(Ok(()), |error| Err(Error::Client(error.into())))

@@ -152,4 +152,19 @@ impl RepoConfig {
         let set = all.into_iter().filter(|(_, value)| !value.is_empty());
         set.map(|(name, value)| (name.to_owned(), value)).collect()
     }
+
+    /// Returns the test for the directories of a preview's branch, or of the followed branch.
+    pub(crate) fn compile_paths(
+        &self,
+        is_preview: bool,
+    ) -> Result<impl Fn(&str) -> bool, ApiError> {
+        let settings = &self.settings;
+        let has_own_paths = is_preview && !settings.preview_paths.is_empty();
+        let globs = if has_own_paths { &settings.preview_paths } else { &settings.paths };
+        let matcher = compile_globs(globs)?;
+
+        // As in a shell, `*` does not match the directory itself.
+        let includes_root = globs.is_empty() || globs.iter().any(|own| own == "." || own == "**");
+        Ok(move |path: &str| if path == "." { includes_root } else { matcher.is_match(path) })
+    }
 }

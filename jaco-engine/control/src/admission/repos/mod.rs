@@ -2,19 +2,22 @@
 
 mod config;
 mod options;
+mod variables;
 
 use std::collections::BTreeMap;
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{DeploymentName, Identity, Principal, RepoName, Role, repo_not_found},
+    model::{DeploymentName, Identity, Principal, RepoName, Role, repo_not_found, units},
 };
 
 pub(crate) use self::config::{RepoConfig, compile_globs, unreadable};
 use super::{VisibleDeployments, permit_change, permit_unlimited};
 use crate::{
     command::{CommitSource, RepoChange},
-    state::{CommitApproval, RefusalKind, RepoSettings, StackProgress, State, StoredRepo},
+    state::{
+        CommitApproval, Intervention, RefusalKind, RepoSettings, StackProgress, State, StoredRepo,
+    },
 };
 
 /// The facts that distinguish the apply of a commit from an operator's.
@@ -25,8 +28,40 @@ pub(crate) struct CommitApply {
     pub(crate) is_forced: bool,
     /// True if the repository has never applied this deployment.
     pub(crate) takes_over: bool,
+    /// True if empty strings have replaced some variables of the manifest.
+    pub(crate) has_unset_variables: bool,
     /// True if a preview may use only the secrets that are assigned to it.
     pub(crate) withholds_secrets: bool,
+}
+
+/// Refuses patterns that would delete a preview, because a typo must not cost its volumes.
+pub(crate) fn refuse_dropped_previews(
+    state: &State,
+    repo: &StoredRepo,
+    next: &RepoConfig,
+) -> Result<(), ApiError> {
+    if next.settings.previews.is_empty() {
+        return Ok(());
+    }
+    let branches = compile_globs(&next.settings.previews)?;
+    let is_selected = next.compile_paths(true)?;
+
+    let mut dropped = Vec::new();
+    for (name, applied) in &repo.applied {
+        if let Some(branch) = &applied.key.preview
+            && !(branches.is_match(branch) && is_selected(&applied.key.path))
+            && state.find_intervention(repo, name) != Some(Intervention::Deleted)
+        {
+            dropped.push(name);
+        }
+    }
+    if dropped.is_empty() {
+        return Ok(());
+    }
+
+    let message = format!("these previews would no longer match: {}", units::join(dropped));
+    let hint = "run `jaco delete` for them first, or delete all previews with `--previews ''`";
+    Err(ApiError::new(ErrorCode::Conflict, message).with("hint", hint))
 }
 
 /// Returns the caller that applies the followed branch.

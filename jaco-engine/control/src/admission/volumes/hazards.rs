@@ -28,6 +28,19 @@ fn is_absolute(a: &DataAccess<'_>, b: &DataAccess<'_>) -> bool {
     [a, b].iter().any(|access| access.volume().is_none() && access.root == DataRoot::Host(None))
 }
 
+/// Returns whether a new deployment has a service that keeps data like one of an `old` deployment.
+fn seems_to_replace(new: &DeploymentDefinition, old: &DeploymentDefinition) -> bool {
+    new.services.iter().any(|(name, (_, container))| {
+        let Some((schedule, previous)) = old.services.get(name) else { return false };
+        let written = Vec::from_iter(previous.mounts.iter().filter(|mount| !mount.read_only));
+        let mut mounts = container.mounts.iter();
+        let shares_path = mounts.any(|mount| written.iter().any(|own| own.target == mount.target));
+
+        // Without mounts, the data is in the volumes that the image declares.
+        schedule.has_data() && (shares_path || written.is_empty())
+    })
+}
+
 /// A manifest with data that another deployment runs or may return to.
 struct OtherManifest {
     document: DeploymentDefinition,
@@ -317,16 +330,17 @@ impl StorageChoice<'_> {
         let adds_service = document.services.keys().any(|own| !old.contains_key(own));
         let shares_volume = document.volumes.keys().any(|key| in_force.volumes.contains_key(key));
 
-        let lacking = if !old.is_empty() && removed.len() == old.len() {
-            "services"
+        let difference = if !old.is_empty() && removed.len() == old.len() {
+            "none of this file's services"
         } else if leaves_data && adds_service && !in_force.volumes.is_empty() && !shares_volume {
-            "volumes"
+            "none of this file's volumes"
+        } else if takes_over && !removed.is_empty() {
+            "services that are not committed"
         } else {
             return;
         };
         let message = format!(
-            "the deployment {name}, {origin}, \
-             has none of this file's {lacking}; {} would be removed",
+            "the deployment {name}, {origin}, has {difference}; {} would be removed",
             list_names(removed)
         );
         let hint = "if this is another project, give it a `name` in the compose file".to_owned();
@@ -342,19 +356,24 @@ impl StorageChoice<'_> {
             return;
         }
 
-        for orphan in repo.applied.keys().filter(|name| repo.find_stack(name).is_none()) {
-            let has_data = |name| {
-                state.active_service(orphan, name).is_some_and(|own| own.schedule.has_data())
-            };
-            if document.services.keys().any(has_data) {
-                let message = format!(
-                    "{} seems to replace {orphan}, and would start without the data of {orphan}",
-                    self.deployment
-                );
-                let hint = format!("to keep the deployment, name it {orphan} in its manifest");
-                self.report(Hazard::VolumeDetached.to_warning(message, hint));
-            }
+        let is_replaced = |name: &&DeploymentName| {
+            let revision = state.active_revision(name);
+            let old = revision.and_then(|own| open_definition(state, self.keyring, name, own).ok());
+            old.is_some_and(|old| seems_to_replace(document, &old))
+        };
+        let orphans = repo.applied.keys().filter(|name| repo.find_stack(name).is_none());
+        let replaced = Vec::from_iter(orphans.filter(is_replaced).map(DeploymentName::as_str));
+        if replaced.is_empty() {
+            return;
         }
+
+        let message = format!(
+            "{} seems to be renamed, and would start without the data of {}",
+            self.deployment,
+            replaced.join(" or ")
+        );
+        let hint = "keep its previous name with `name` in the compose file".to_owned();
+        self.report(Hazard::VolumeDetached.to_warning(message, hint));
     }
 
     /// Warns where a service finds other data at a path than before.
@@ -412,17 +431,26 @@ impl StorageChoice<'_> {
             }
 
             let id = self.describe_access(in_force, old);
-            let now = successor
-                .map(|new| format!(", but {}", self.describe_access(document, new)))
-                .unwrap_or_default();
-            self.warn_or_block(
-                Hazard::VolumeDetached,
-                format!("{service} no longer has {id} at {target}{now}"),
-                "the data stays where it is, and `jaco rollback` returns to it",
-            );
+            let next = successor.map(|new| (self.describe_access(document, new), new.volume()));
+            let now = match next {
+                Some((next, Some(volume))) if next == id => format!(", but the volume {volume}"),
+                Some((next, _)) => format!(", but {next}"),
+                None => String::new(),
+            };
+            self.report_detached(service, &format!("{id} at {target}{now}"));
         }
 
         self.check_abandoned_volumes(in_force, document, accesses);
+    }
+
+    fn report_detached(&mut self, service: &ServiceName, data: &str) {
+        let (verb, hint) = match self.facts.commit {
+            Some(_) => ("would no longer have", "the data would stay where it is"),
+            None => {
+                ("no longer has", "the data stays where it is, and `jaco rollback` returns to it")
+            }
+        };
+        self.warn_or_block(Hazard::VolumeDetached, format!("{service} {verb} {data}"), hint);
     }
 
     /// Warns where a mount covers an anonymous volume, or its service is removed.
@@ -445,7 +473,12 @@ impl StorageChoice<'_> {
             let is_covered =
                 accesses.iter().any(|new| *new.service == service && new.mount.target == path);
             if is_covered || !document.services.contains_key(&service) {
-                let hint = "`jaco volume list` shows the volume, and `jaco rollback` returns to it";
+                let hint = match self.facts.commit {
+                    Some(_) => "`jaco volume list` shows the volume",
+                    None => {
+                        "`jaco volume list` shows the volume, and `jaco rollback` returns to it"
+                    }
+                };
                 self.warn_or_block(
                     Hazard::VolumeDetached,
                     format!("the data of {service} at {path} stays behind in an anonymous volume"),

@@ -88,6 +88,7 @@ impl<'a> StorageChoice<'a> {
                 .unwrap_or_else(|| declared.spec.engine_name.clone());
             let name = self.follow_driver(key, name, VolumeDriver::from_spec(&declared.spec));
             self.warn_about_other_project(key, &name);
+            self.warn_about_removed_name(key, declared, &name);
             self.bindings.volumes.insert(key.clone(), BoundVolume::new(name));
         }
         Ok(())
@@ -170,6 +171,38 @@ impl<'a> StorageChoice<'a> {
             _ => false,
         });
         found.map(|(name, _)| name).filter(|name| !self.find(name).is_empty())
+    }
+
+    /// Warns if removing a `name` does not bring back the volume that was used before it was added.
+    /// Either volume may have the data that matters, so JACO does not choose.
+    fn warn_about_removed_name(
+        &mut self,
+        key: &VolumeName,
+        declared: &DeclaredVolume,
+        chosen: &str,
+    ) {
+        let composed = self.find_compose_volume(key, self.deployment.as_str());
+        let is_implied = |name: &str| {
+            name == declared.spec.engine_name || composed.is_some_and(|own| own == name)
+        };
+        let active = self.in_force.and_then(|document| document.volumes.get(key));
+        if declared.has_name
+            || is_implied(chosen)
+            || active.map(original_name).is_none_or(is_implied)
+        {
+            return;
+        }
+
+        let revisions = self.state.stored_revisions(self.deployment);
+        let mut used = revisions.filter_map(|own| Some(&own.volumes.get(key)?.engine_name));
+        let Some(earlier) = used.find(|name| is_implied(name) && self.exists(name)) else { return };
+
+        let id = format!("{}/{key}", self.deployment);
+        self.warn_or_block(
+            Hazard::VolumeDetached,
+            format!("{id} stays in the volume {chosen}, although its earlier data is in {earlier}"),
+            format!("give it `name: {earlier}` to return, or `name: {chosen}` to stay"),
+        );
     }
 
     /// Warns if a volume starts empty although Docker Compose has data for the same file under another project name.

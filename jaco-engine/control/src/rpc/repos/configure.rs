@@ -12,7 +12,7 @@ use super::describe_repo;
 use crate::{
     admission::{
         permit_unlimited,
-        repos::{RepoConfig, find_visible, permit_settings, unreadable},
+        repos::{RepoConfig, find_visible, permit_settings, refuse_dropped_previews, unreadable},
         require_feature,
     },
     command::{RepoChange, UpdateRepo},
@@ -67,6 +67,9 @@ async fn prepare_change(
     };
     config.merge(options.clone())?;
     permit_settings(who, &config.settings)?;
+    if let Some(repo) = current {
+        refuse_dropped_previews(&state, repo, &config)?;
+    }
 
     if is_new {
         config.secrets.digest_key = create_secret();

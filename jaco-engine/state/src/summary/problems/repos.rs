@@ -98,11 +98,10 @@ impl RepoCheck<'_> {
         let reason = stack.reason.as_ref()?;
 
         if stack.state == StackState::Orphaned {
-            let apply =
-                OperatorAction::Apply { deployment: stack.deployment.clone()?, builds: false };
+            let cause = format!("{reason}; to keep it, restore its directory or apply it by hand");
             let symptom = self
                 .create_symptom(subject, format!("{label} is no longer in repository {repo}"))
-                .with_advice(reason, Remedy::new(apply, "keeps it without the repository"));
+                .with_advice(cause, self.advise_inspection());
             return Some(symptom.affecting(&stack.deployment));
         }
 

@@ -79,7 +79,7 @@ async fn a_manual_change_holds_until_a_commit_changes_that_deployment() {
     let client = git.site.client();
     let shop = named("shop");
     for (version, change) in (1..).zip(["rolled back", "scaled", "stopped", "deleted"]) {
-        let compose = render_web(version);
+        let compose = render_web(version).replace("{image", "{command: '${USED:-a}', image");
         push(&git, &[(SHOP, &compose)]).await;
         assert_state(&git, "shop", StackState::Deployed, "");
         match change {
@@ -93,6 +93,8 @@ async fn a_manual_change_holds_until_a_commit_changes_that_deployment() {
         push(&git, &[("blog/compose.yaml", &compose)]).await;
         push(&git, &[(SHOP, "services: [")]).await;
         push(&git, &[(SHOP, &format!("# A comment\n{compose}"))]).await;
+        configure(&git, RepoOptions::new().with_variables(["USED=b"])).await;
+        assert_state(&git, "shop", StackState::Blocked, change);
         configure(&git, RepoOptions::new().with_variables([format!("UNUSED={version}")])).await;
         assert_state(&git, "shop", StackState::Held, change);
     }

@@ -36,6 +36,12 @@ async fn a_preview_lives_as_long_as_its_branch_and_gets_data_only_by_permission(
     assert_state(&git, "shop-fix-b", StackState::Deployed, "");
     assert!(locate_order(&git, "shop-fix-b").exists());
 
+    let new = RepoOptions::new;
+    for typo in [new().with_previews(["fxi/*"]), new().with_preview_paths(["shpo"])] {
+        let error = git.site.client().update_repo(&git.repo, &typo).await.unwrap_err();
+        assert!(error.to_string().contains("shop-fix-a"), "{error}");
+    }
+
     git.forge.reset("fix/A", None);
     git.forge.reset("fix/b", None);
     git.forge.set_failing(Some(FakeOperation::List));
