@@ -214,6 +214,7 @@ impl StackReader {
         document: &Json,
     ) -> Result<BTreeMap<String, BuildRecipe>, String> {
         let may_build = self.config.settings.allow_builds;
+        let directory = manifest.compose_directory().unwrap_or(Path::new("."));
         let mut recipes = BTreeMap::new();
         for (name, service) in list_buildable(document) {
             let can_pull = service["image"].is_string() && service["pull_policy"] != "build";
@@ -227,7 +228,8 @@ impl StackReader {
                 ));
             }
 
-            let recipe = BuildRecipe::read(files, document, name, |own| manifest.variable(own));
+            let recipe =
+                BuildRecipe::read(files, directory, document, name, |own| manifest.variable(own));
             let recipe = recipe.map_err(|problem| format!("cannot build {name}: {problem}"))?;
             recipes.insert(name.clone(), recipe);
         }

@@ -38,12 +38,13 @@ pub struct BuildRecipe {
 }
 
 impl BuildRecipe {
-    /// Reads a service of a compose file in long form.
+    /// Reads a service of a compose file in long form. `directory` is the default context.
     ///
     /// # Errors
     /// The description of an attribute or a file that cannot be used.
     pub fn read(
         files: &CommitFiles,
+        directory: &Path,
         document: &Json,
         service: &str,
         variable: impl Fn(&str) -> Option<String>,
@@ -57,7 +58,8 @@ impl BuildRecipe {
             return Err("the context must be a directory of the repository".to_owned());
         }
         let unusable = |error| format!("the context {written} cannot be read: {error}");
-        let context = files.resolve(Path::new(written), true).map_err(unusable)?;
+        let path = build["context"].as_str().map_or(directory, Path::new);
+        let context = files.resolve(path, true).map_err(unusable)?;
 
         let name = build["dockerfile"].as_str().unwrap_or("Dockerfile");
         let dockerfile = match build["dockerfile_inline"].as_str() {

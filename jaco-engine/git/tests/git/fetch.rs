@@ -169,7 +169,8 @@ async fn a_build_context_has_the_modes_and_links_of_its_commit() {
     server.commit("ignored", "*.log");
 
     let document = json!({"services": {"web": {"build": {"dockerfile_inline": "FROM a"}}}});
-    let recipe = BuildRecipe::read(&server.fetch().await.unwrap(), &document, "web", |_| None);
+    let files = server.fetch().await.unwrap();
+    let recipe = BuildRecipe::read(&files, ".".as_ref(), &document, "web", |_| None);
     let context = root.join("exported");
     recipe.unwrap().export_context(&context).unwrap();
 

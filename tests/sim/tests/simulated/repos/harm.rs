@@ -2,6 +2,7 @@
 
 use jaco_api::model::Hazard;
 use jaco_client::Apply;
+use jaco_runtime::testing::Op;
 
 use super::*;
 
@@ -164,7 +165,12 @@ async fn a_revert_during_the_rollback_leaves_no_failure_behind() {
     let git = start(RepoOptions::new(), &[(SHOP, &render_web(1))]).await;
     let client = git.site.client();
     let crashing = "services: {web: {image: app, restart: always, command: [sh, -c, 'exit 1']}}";
-    git.forge.push("main", &[(SHOP, crashing)]);
+    // Without a running replica, the rollback takes as long as the start of a container.
+    let crashing = crashing.replace("app,", "app, deploy: {update_config: {order: stop-first}},");
+    for host in git.site.cluster.hosts() {
+        host.engine().delay(Op::Start, Duration::from_secs(8));
+    }
+    git.forge.push("main", &[(SHOP, &crashing)]);
     let has_failed = || git.stack("shop").state == StackState::Failed;
     assert!(git.wait_until(has_failed).await);
     assert_state(&git, "shop", StackState::Failed, "being rolled back");
