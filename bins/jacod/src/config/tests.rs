@@ -50,6 +50,8 @@ fn every_key_has_an_effect() {
         "dashboard_addr: 127.0.0.1:10",
         "dashboard_domain: Jaco.example",
         "log_archive_size: 1G",
+        "build_memory: 2g",
+        "build_timeout: 1h",
         "log_level: debug",
         "log_format: json",
         "access_log: false",
