@@ -60,7 +60,8 @@ pub(super) async fn hand_over_while_blocked(
         let Some(next) = find_successor(&status.borrow(), me) else { continue };
         tracing::warn!(%next, "this node cannot write its raft log, so another one must lead");
         if let Err(error) = group.trigger().transfer_leader(next.0).boxed().await {
-            tracing::debug!(%error, "cannot hand over leadership");
+            tracing::debug!(%error, "cannot hand over leadership, because raft has stopped");
+            return;
         }
     }
 }
