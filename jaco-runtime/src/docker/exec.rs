@@ -15,7 +15,7 @@ use futures::{Stream, StreamExt, stream};
 use rustix::process::{
     Pid, PidfdFlags, getpgid, kill_process_group, pidfd_open, pidfd_send_signal,
 };
-use tokio::io::ReadHalf;
+use tokio::{io::ReadHalf, time::Instant};
 use tokio_util::{codec::FramedRead, io::ReaderStream};
 
 use super::{
@@ -30,6 +30,8 @@ use crate::container::{
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// A command may close its output long before it ends.
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A command stays pending for good if its container stops or is paused at the wrong moment.
+const MAX_PENDING_TIME: Duration = Duration::from_secs(10);
 
 impl DockerRuntime {
     pub(super) async fn run_command(
@@ -119,6 +121,11 @@ fn is_running(seen: &ExecInspectResponse) -> bool {
     seen.running.unwrap_or_default()
 }
 
+/// Returns whether the engine has yet to start the command. It opens the streams before it does.
+fn is_pending(seen: &ExecInspectResponse) -> bool {
+    !is_running(seen) && seen.exit_code.is_none()
+}
+
 fn process_id(seen: &ExecInspectResponse) -> Option<Pid> {
     seen.pid.and_then(|p| p.try_into().ok()).and_then(Pid::from_raw)
 }
@@ -146,10 +153,13 @@ impl DockerExec {
 
     /// Waits until the command has a process or has ended without one.
     async fn wait_until_started(&self) -> Result<ExecInspectResponse, RuntimeError> {
+        let began = Instant::now();
         let mut interval = MIN_POLL_INTERVAL;
         loop {
             let seen = self.inspect_command().await?;
-            if !is_running(&seen) || process_id(&seen).is_some() {
+            let may_start = is_pending(&seen) && began.elapsed() < MAX_PENDING_TIME;
+            let is_starting = is_running(&seen) && process_id(&seen).is_none();
+            if !may_start && !is_starting {
                 return Ok(seen);
             }
             tokio::time::sleep(interval).await;
@@ -267,5 +277,36 @@ fn number(signal: Signal) -> rustix::process::Signal {
         Signal::User1 => S::USR1,
         Signal::User2 => S::USR2,
         Signal::Terminate => S::TERM,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::docker::mock::{Answer, MockEngine};
+
+    const INSPECT: &str = "GET /exec/a/json";
+    const PENDING: Answer = (INSPECT, &[r#"{"Running": false, "ExitCode": null, "Pid": 0}"#]);
+    const STARTING: Answer = (INSPECT, &[r#"{"Running": true, "ExitCode": null, "Pid": 0}"#]);
+    const RUNNING: Answer = (INSPECT, &[r#"{"Running": true, "ExitCode": null, "Pid": 7}"#]);
+    const REFUSED: Answer = (INSPECT, &[r#"{"Running": false, "ExitCode": 126, "Pid": 0}"#]);
+
+    async fn wait_for_start(answers: &'static [Answer]) -> ExecInspectResponse {
+        let engine = MockEngine::start("1.47", json!({}), answers);
+        let command = DockerExec {
+            runtime: engine.runtime(),
+            exec: "a".to_owned(),
+            terminal: false,
+            refusal: OnceLock::new(),
+        };
+        command.wait_until_started().await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_pending_command_is_not_mistaken_for_one_that_has_ended() {
+        assert_eq!(wait_for_start(&[PENDING, STARTING, RUNNING]).await.pid, Some(7));
+        assert_eq!(wait_for_start(&[PENDING, REFUSED]).await.exit_code, Some(126));
     }
 }
