@@ -9,10 +9,11 @@ use std::{
 };
 
 use crate::{
-    HarnessError, Host, Process, Result, Rig,
+    HarnessError, Host, Process, Result, Rig, Timeout,
     balancer::Balancer,
     identity::ServerIdentity,
-    pebble::{PEBBLE, Pebble, PebbleOptions, listening},
+    pebble::{PEBBLE, Pebble, PebbleOptions},
+    until,
 };
 
 const NAMED: &str = "/usr/sbin/named";
@@ -93,7 +94,6 @@ impl Authority {
         let http = balancer(HTTP, 80)?;
         let https = balancer(HTTPS, 443)?;
         let named = names(directory, at)?;
-        listening(SocketAddr::new(at.into(), DNS))?;
         let identity = ServerIdentity::make(directory, at)?;
         let pebble = pebble(&directory.join("pebble"), at, PORTS, &identity, options)?;
         let directory = directory.to_owned();
@@ -211,7 +211,14 @@ zone "example" {{ type primary; file "zone"; allow-update {{ key "update-key"; }
     write(&directory.join("tsig"), TSIG)?;
     let mut command = Command::new(NAMED);
     command.args(["-g", "-n", "1", "-c"]).arg(home.join("named.conf"));
-    Process::start(&mut command, &home.join("log"))
+    let named = Process::start(&mut command, &home.join("log"))?;
+
+    // It opens its ports before it has loaded the key and the zone, and rejects updates until then.
+    until(Timeout::NORMAL, "the name server to load its zone", || {
+        let log = named.tail(20);
+        if log.lines().any(|line| line.ends_with(" running")) { Ok(()) } else { Err(log) }
+    })?;
+    Ok(named)
 }
 
 fn pebble(
