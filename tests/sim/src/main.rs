@@ -1,6 +1,12 @@
 //! Runs simulations: `cargo run -p jaco-sim -- --seed N | --seeds A..B | --minutes M`.
 
-use std::{io::Write as _, process::ExitCode, time::Duration};
+use std::{
+    io::Write as _,
+    panic,
+    process::ExitCode,
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 use clap::Parser;
 use jaco_sim::{
@@ -8,6 +14,8 @@ use jaco_sim::{
     runner::{RunKind, SeedPlan, SeedResult, lower_priority, run_all},
     sabotage::Sabotage,
 };
+
+static HAS_PANICKED: AtomicBool = AtomicBool::new(false);
 
 /// Simulates clusters from seeds and reports violated invariants.
 #[derive(Parser)]
@@ -103,6 +111,10 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
     }
     lower_priority();
     entropy::use_seed(seed);
+    // Raft is right to panic at a sabotaged disk, and the invariants must notice a sabotage.
+    if arguments.sabotage.is_none() {
+        record_panics();
+    }
     let options = Options { seed, trace: arguments.trace, sabotage: arguments.sabotage };
     let run = std::thread::Builder::new().name("simulation".to_owned()).stack_size(8 << 20);
     let kind = arguments.kind();
@@ -131,6 +143,11 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
     let ended = report.ended.as_secs_f64();
     let took = report.converged.as_secs_f64();
     match report.violation {
+        None if HAS_PANICKED.load(Ordering::Relaxed) => {
+            let command = arguments.describe_repetition(seed);
+            say(&format!("seed {seed}: a task panicked\nagain: {command}"));
+            ExitCode::FAILURE
+        }
         None => {
             say(&format!(
                 "seed {seed}: ok, {} entries, {ended:.1} s, converged in {took:.1} s, \
@@ -153,6 +170,15 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Notes every panic, because the runtime catches those of tasks, and the cluster may recover.
+fn record_panics() {
+    let print = panic::take_hook();
+    panic::set_hook(Box::new(move |details| {
+        HAS_PANICKED.store(true, Ordering::Relaxed);
+        print(details);
+    }));
 }
 
 fn many(arguments: &Arguments) -> ExitCode {
