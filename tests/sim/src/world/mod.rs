@@ -6,6 +6,7 @@ pub mod acks;
 pub mod data;
 pub mod heal;
 mod inject;
+mod joins;
 pub mod manifest;
 mod narration;
 pub mod observer;
@@ -42,6 +43,7 @@ use self::{
     acks::Fact,
     data::{commands::OperationLog, manifest::IMAGE_WITH_VOLUME, tokens::DataToken},
     inject::Undo,
+    joins::JoinHistory,
     observer::EngineObserver,
     operate::{Answer, Operator, host_of},
     restore::Recovery,
@@ -92,6 +94,7 @@ pub struct World {
     newest: Arc<State>,
     /// The streams between nodes, in scenarios about data.
     streams: Option<Streams>,
+    joins: Arc<JoinHistory>,
     began: Instant,
     hosts: usize,
     observer: Arc<EngineObserver>,
@@ -153,6 +156,7 @@ impl World {
             recovery: Recovery::default(),
             newest: Arc::default(),
             streams,
+            joins: Arc::default(),
             began: Instant::now(),
             hosts: scenario.hosts,
             observer,
@@ -236,6 +240,7 @@ impl World {
             there: there.map(|at| self.cluster.client(at)),
             node: host_name(through),
             hosts: self.hosts,
+            joins: Arc::clone(&self.joins),
             former_members: self.list_former_members(),
             missing_volumes: self.list_missing_volumes(),
             ignores_hazards: self.sabotage == Some(Sabotage::IgnoredHazards),

@@ -1,6 +1,6 @@
 //! Carries out operations through a node's API, like an operator.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use jaco_api::{
     error::ErrorCode,
@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use super::{
     acks::Fact,
+    joins::JoinHistory,
     manifest::{manifest, traefik_config},
 };
 use crate::scenario::{Deployment, Operation};
@@ -31,6 +32,8 @@ pub struct Operator {
     pub there: Option<Client>,
     /// The number of hosts.
     pub hosts: usize,
+    /// The earlier attempts to join.
+    pub(super) joins: Arc<JoinHistory>,
     /// The nodes that have not joined since the restore.
     pub former_members: Vec<NodeName>,
     /// True if every apply allows the hazard `volume-shared`.
@@ -168,7 +171,7 @@ impl Operator {
     async fn join(&self, host: usize) -> Result<Option<Fact>, Error> {
         let Some(there) = &self.there else { return Ok(None) };
         let issued = self.through.issue_join_token(None).await?;
-        let joined = there.join(&issued.peer, &issued.token).await?;
+        let joined = self.joins.join(host, there, &issued).await?;
         let node: NodeName = host_name(host);
         let facts = [("node", node.to_string()), ("number", joined.node_id.to_string())];
         Ok(Some(Fact::new(AuditKind::NodeJoin, facts)))

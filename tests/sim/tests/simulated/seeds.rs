@@ -16,7 +16,7 @@ const FIRST_SEEDS: RangeInclusive<u64> = 1..=8;
 const FOUND_SOMETHING: [u64; 4] = [100, 115, 362, 835];
 
 /// These seeds have found bugs about data.
-const FOUND_DATA_BUGS: [u64; 17] = [
+const FOUND_DATA_BUGS: [u64; 18] = [
     9,             // a host directory on the wrong node
     36,            // a deleted volume that a deployment with a spare still needed
     51,            // an anonymous volume left behind
@@ -34,6 +34,7 @@ const FOUND_DATA_BUGS: [u64; 17] = [
     1_568_829_396, // a shared volume that was found away from an anonymous one
     1_568_829_717, // a writer that had outlived the reinstallation of its node
     2_034_095_859, // a volume that the restored backup had planned on another node
+    3_337_734_363, // a lost response to a join after a restore
 ];
 
 /// Some seeds of the ledger. A seed is another run whenever the operator learns a command.

@@ -69,6 +69,20 @@ impl Admits for Gate {
     }
 }
 
+/// Adds that the node with this name may be the caller itself. After a restore, that node has taken
+/// over the host's volumes, so its removal must not be the first advice.
+fn advise_repetition(error: ApiError) -> ApiError {
+    if error.code != ErrorCode::NodeAlreadyMember {
+        return error;
+    }
+    let hint = format!(
+        "if a `jaco node join` on this host was interrupted, repeat it with the same token; \
+         otherwise, {}",
+        error.code.hint()
+    );
+    error.with("hint", hint)
+}
+
 async fn admit(
     membership: &Membership,
     clock: &dyn Clock,
@@ -83,8 +97,8 @@ async fn admit(
     let command = Command::AdmitNode(Box::new(AdmitNode { token, name, facts: facts.try_into()? }));
     let actor = Actor::system(Some(membership.name.clone()));
     let request_id = format!("join/{token}/{key}");
-    let outcome = membership.submitter.submit(actor, Some(request_id), command).await?;
-    let Outcome::Admitted { node: id } = outcome else {
+    let outcome = membership.submitter.submit(actor, Some(request_id), command).await;
+    let Outcome::Admitted { node: id } = outcome.map_err(advise_repetition)? else {
         return Err(ApiError::new(ErrorCode::Internal, "unexpected outcome of the admission"));
     };
     let state = membership.state.newest();
