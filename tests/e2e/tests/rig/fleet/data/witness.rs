@@ -1,6 +1,6 @@
 //! Takes each host away from two servers and a witness, with PostgreSQL on the floating address.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::{ApplicationImage, Timeout, until};
@@ -16,6 +16,8 @@ use crate::{
 };
 
 const WITNESS: usize = 2;
+/// Refused connections count for a minute, and their problem is then listed as recovered for another.
+const RECOVERY_TIME: Timeout = Timeout(Duration::from_mins(3));
 const MANIFEST: &str =
     "deployment: bank\nvolumes: {data: {copy: 3s, failover: {after: 10s, max_loss: 1m}}}";
 
@@ -68,7 +70,7 @@ pub(crate) fn two_servers_and_a_witness_survive_the_loss_of_any_one(fleet: &mut 
 
     assert_eq!(fleet.engine(WITNESS).docker(&["ps", "--all", "--quiet"])?, "");
     assert_eq!(ask_health(fleet, WITNESS)?, 503);
-    fleet.cluster().node(0).wait_for(Timeout::LONG, "no problem", &["problems"], |problems| {
+    fleet.cluster().node(0).wait_for(RECOVERY_TIME, "no problem", &["problems"], |problems| {
         problems.as_array().is_some_and(Vec::is_empty)
     })?;
     Ok(())
