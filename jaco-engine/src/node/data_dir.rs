@@ -3,6 +3,7 @@
 //! | path | content |
 //! |---|---|
 //! | `containers/` | files that containers may change or execute; managed by the container runtime |
+//! | `builds/` | output of the last build of each deployment |
 //! | `contents/` | encrypted files of manifests |
 //! | `images/` | layers of images that other programs are sending to this node |
 //! | `agent/` | finished container hooks, fetched images, and marks while the node is cut off or [returns] |

@@ -48,6 +48,11 @@ impl BuildLogs {
         commit: &GitCommit,
         now: Timestamp,
     ) -> BuildLogWriter<'_> {
+        // At the end of the build, the node may have left its cluster and deleted the directory.
+        if let Err(error) = durable::create_private_directory(&self.directory) {
+            tracing::warn!(%error, "cannot create the directory for build logs");
+        }
+
         let mut log = BuildLog::default();
         log.commit = commit.clone();
         log.started_at = now;
@@ -76,7 +81,6 @@ impl BuildLogs {
     }
 
     fn store(&self, build: &RunningBuild) -> io::Result<()> {
-        durable::create_private_directory(&self.directory)?;
         durable::write_file(
             &self.locate(&build.deployment),
             0o600,

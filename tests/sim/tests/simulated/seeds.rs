@@ -75,7 +75,8 @@ fn clients_find_the_cluster_in_the_first_seeds() {
 
 #[test]
 fn each_commit_is_applied_once_in_the_first_seeds() {
-    for seed in 1..=6 {
+    // In seed 14, a build ends after its node's data has been deleted.
+    for seed in (1..=6).chain([14]) {
         let ran = run_one(program(), seed, RunKind::Repos).unwrap();
         assert!(ran.ok, "seed {seed}: {}", ran.output);
     }
