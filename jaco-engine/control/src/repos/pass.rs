@@ -23,7 +23,7 @@ use super::{
     stacks::StackReader,
 };
 use crate::{
-    admission::repos::{RepoConfig, compile_globs, unreadable},
+    admission::repos::{RepoConfig, compile_globs, refuse_previewed_branch, unreadable},
     command::{RepoChange, SyncStep},
     state::{BranchRecord, RefusalKind, StackProgress, StoredRepo},
 };
@@ -176,6 +176,7 @@ impl<'a> SyncPass<'a> {
         let branches =
             self.node.tools.list_branches(&config.remote()?).await.map_err(unreadable)?;
         let followed = config.choose_branch(&branches)?;
+        refuse_previewed_branch(&self.node.membership.state.newest(), &self.repo, &followed)?;
         let previews = compile_globs(&config.settings.previews)?;
 
         let mut heads = Vec::new();

@@ -54,7 +54,7 @@ pub(in crate::admission) fn review_preview(
                     return refuse(
                         format!("the preview of a branch cannot use {}", found.resource),
                         "assign it with `jaco secret set --deployments`, or run \
-                         `jaco repo set --preview-secrets`",
+                         `jaco repo set NAME --preview-secrets`",
                     );
                 }
                 let hint = "`jaco secret set --deployments` limits who may use it".to_owned();

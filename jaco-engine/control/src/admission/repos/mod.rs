@@ -64,6 +64,28 @@ pub(crate) fn refuse_dropped_previews(
     Err(ApiError::new(ErrorCode::Conflict, message).with("hint", hint))
 }
 
+/// Refuses to follow a branch that still has previews, which would be deleted with their volumes.
+/// The forge can change its default branch, so each poll checks this.
+pub(crate) fn refuse_previewed_branch(
+    state: &State,
+    repo: &StoredRepo,
+    branch: &str,
+) -> Result<(), ApiError> {
+    let of_branch =
+        repo.applied.iter().filter(|(_, own)| own.key.preview.as_deref() == Some(branch));
+    let mut previews = Vec::from_iter(of_branch.map(|(name, _)| name));
+    previews.retain(|name| state.find_intervention(repo, name) != Some(Intervention::Deleted));
+    if previews.is_empty() || repo.settings.previews.is_empty() {
+        return Ok(());
+    }
+
+    Err(unreadable(format!(
+        "following the branch {branch} would delete its previews with their volumes; run \
+         `jaco delete` for {} first, or select another `--branch`",
+        units::join(previews)
+    )))
+}
+
 /// Returns the caller that applies the followed branch.
 pub(crate) fn create_principal(name: &RepoName, settings: &RepoSettings) -> Principal {
     Principal {

@@ -93,3 +93,18 @@ async fn a_branch_can_neither_clone_nor_replace_another_deployment() {
     git.pass(POLLS).await;
     assert_eq!(list_containers(&git), before);
 }
+
+#[tokio::test(start_paused = true)]
+async fn following_a_branch_does_not_delete_its_preview_unasked() {
+    let git = start(with_previews(), &[(SHOP, DATABASE)]).await;
+    push_branch(&git, "fix/a", &[]).await;
+    let client = git.site.client();
+    client.update_repo(&git.repo, &RepoOptions::new().with_branch("fix/a")).await.unwrap();
+    git.pass(POLLS).await;
+    assert_eq!(git.site.state().volumes_of(&named("shop-fix-a")).count(), 1);
+    assert!(client.repos().await.unwrap().remove(0).problem.unwrap().contains("shop-fix-a"));
+
+    client.delete(&named("shop-fix-a"), true).await.unwrap();
+    git.pass(POLLS).await;
+    assert_eq!(client.repos().await.unwrap()[0].problem, None);
+}
