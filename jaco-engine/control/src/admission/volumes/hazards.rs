@@ -357,9 +357,14 @@ impl StorageChoice<'_> {
         }
 
         let is_replaced = |name: &&DeploymentName| {
-            let revision = state.active_revision(name);
-            let old = revision.and_then(|own| open_definition(state, self.keyring, name, own).ok());
-            old.is_some_and(|old| seems_to_replace(document, &old))
+            let Some(revision) = state.active_revision(name) else { return false };
+            match open_definition(state, self.keyring, name, revision) {
+                Ok(old) => seems_to_replace(document, &old),
+                // Its mounts cannot be compared, so any service with data and the same name counts.
+                Err(_) => revision.services.iter().any(|(service, old)| {
+                    old.schedule.has_data() && document.services.contains_key(service)
+                }),
+            }
         };
         let orphans = repo.applied.keys().filter(|name| repo.find_stack(name).is_none());
         let replaced = Vec::from_iter(orphans.filter(is_replaced).map(DeploymentName::as_str));
