@@ -75,6 +75,14 @@ impl From<OperatorAction> for pb::OperatorAction {
                 force,
                 ..of_name("sync_repo", repo.as_str())
             },
+            Action::ShowOutdated { deployment } => of_deployment("show_outdated", &deployment),
+            Action::Update { deployment, service } => {
+                Self { service: service.map(String::from), ..of_deployment("update", &deployment) }
+            }
+            Action::RollbackWithData { deployment, revision } => Self {
+                revision: revision.unwrap_or(0),
+                ..of_deployment("rollback_with_data", &deployment)
+            },
             Action::ShowRepo { repo } => of_name("show_repo", repo.as_str()),
             Action::ShowBuildLog { repo, deployment } => {
                 Self { name: repo.into(), ..of_deployment("show_build_log", &deployment) }
@@ -142,6 +150,15 @@ impl TryFrom<pb::OperatorAction> for OperatorAction {
                 deployment: (!message.deployment.is_empty()).then(deployment).transpose()?,
                 allow: parse_all("allow", &message.allow)?,
                 force: message.force,
+            },
+            "show_outdated" => Self::ShowOutdated { deployment: deployment()? },
+            "update" => Self::Update {
+                deployment: deployment()?,
+                service: message.service.as_ref().map(|_| service()).transpose()?,
+            },
+            "rollback_with_data" => Self::RollbackWithData {
+                deployment: deployment()?,
+                revision: (message.revision > 0).then_some(message.revision),
             },
             "show_repo" => Self::ShowRepo { repo: parse("name", &name)? },
             "show_build_log" => {

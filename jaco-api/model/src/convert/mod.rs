@@ -30,6 +30,7 @@ mod rpc_status;
 mod serving;
 mod token;
 mod transfer;
+mod updates;
 mod upgrades;
 mod usage;
 mod volume_backup;

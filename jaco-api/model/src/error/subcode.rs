@@ -81,6 +81,10 @@ subcodes! {
     RepoUnreadable = "repo_unreadable" in ValidationFailed;
     /// An image could not be built from a commit.
     BuildFailed = "build_failed" in ValidationFailed;
+    /// A safety point cannot be taken or restored now.
+    SafetyPointUnavailable = "safety_point_unavailable" in Conflict;
+    /// The deployment has no safety point for its last update, or for this revision.
+    SafetyPointNotFound = "safety_point_not_found" in NoPreviousRevision;
 }
 
 impl fmt::Display for ErrorSubcode {

@@ -104,6 +104,8 @@ features! {
         Edge,
         /// The cluster can deploy from Git repositories.
         Repos,
+        /// The cluster checks and updates images, and takes safety points.
+        Updates,
         /// The state records where backups are and which data they cover, and nodes test new targets.
         Exposure,
         /// Restores load dumps and combine several backups, and the leader runs drills.

@@ -42,6 +42,9 @@ pub enum Hazard {
     VolumeDetached,
     /// A commit would deploy a service without the value that a variable has had.
     VariableLost,
+    /// An update could not be undone completely, because the deployment writes to data that a safety
+    /// point cannot contain.
+    PartialSafetyPoint,
 }
 
 impl Hazard {
@@ -58,6 +61,7 @@ impl Hazard {
         Self::VolumeReplaced,
         Self::VolumeDetached,
         Self::VariableLost,
+        Self::PartialSafetyPoint,
     ];
 
     /// Returns the stable name, as `--allow` takes it.
@@ -75,6 +79,7 @@ impl Hazard {
             Self::VolumeReplaced => "volume-replaced",
             Self::VolumeDetached => "volume-detached",
             Self::VariableLost => "variable-lost",
+            Self::PartialSafetyPoint => "partial-safety-point",
         }
     }
 

@@ -59,6 +59,7 @@ mod time;
 mod timetable;
 mod token;
 pub mod units;
+mod updates;
 mod upgrades;
 mod usage;
 mod version;
@@ -170,6 +171,12 @@ pub use service::{
     BoundPort, DEFAULT_PAGE, DependencyCondition, EndpointMode, FailureAction, MAINTENANCE_PAGE,
     Mode, Placement, Protocol, ProxyProtocol, PublishedPort, RestartCondition, RestartPolicy,
     UpdateConfig, UpdateOrder, compat::schedule::ServiceSchedule,
+};
+pub use updates::{DeploymentUpdates, ImageUpdate, ImageUpdateState, SafetyPoint, UpdatePolicy};
+#[doc(hidden)]
+pub use updates::{
+    builds::{RegistryBuild, read_tag, shorten_digest},
+    rules::{UpdateRules, UpdateSettings},
 };
 // The engine's own types. They are not offered to programs, so that they can change with every release.
 #[doc(hidden)]

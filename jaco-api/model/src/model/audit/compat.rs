@@ -65,6 +65,8 @@ const STORED_FORMS: &[StoredForm] = {
         form(Type::RepoSet, Kind::SettingsChanged, &[Is("key", "repo")]),
         form(Type::RepoRemove, Kind::SettingsChanged, &[Is("key", "removed_repo")]),
         form(Type::CommitApprove, Kind::SettingsChanged, &[Is("key", "approved_commit")]),
+        form(Type::ImageUpdate, Kind::Apply, &[Is("action", "update")]),
+        form(Type::SafetyPoint, Kind::SettingsChanged, &[Is("key", "safety_point")]),
         form(Type::TaskStart, Kind::Exec, &[Is("action", "task")]),
         form(Type::TaskStop, Kind::Exec, &[Is("action", "stop_task")]),
         form(Type::FileUpload, Kind::Exec, &[Is("action", "copy_in")]),

@@ -191,6 +191,10 @@ audit_types! {
         RepoRemove = "repo_remove",
         /// An operator accepted the hazards of a commit, or forced it to be applied.
         CommitApprove = "commit_approve",
+        /// An update gave services newer images.
+        ImageUpdate = "image_update",
+        /// A safety point was taken.
+        SafetyPoint = "safety_point",
         /// A one-off task was started.
         TaskStart = "task_start",
         /// A one-off task was stopped.
@@ -282,6 +286,8 @@ impl AuditType {
             TransferKind::Failover => Some(Self::VolumeFailover),
             // The updates of standing copies would flood the log.
             TransferKind::Copy => None,
+            // A safety point is audited as a whole.
+            TransferKind::SafetyPoint => None,
         }
     }
 }

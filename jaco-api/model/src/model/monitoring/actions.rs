@@ -88,6 +88,12 @@ pub enum OperatorAction {
         allow: BTreeSet<Hazard>,
         force: bool,
     },
+    /// Compares the images of a deployment with their tags.
+    ShowOutdated { deployment: DeploymentName },
+    /// Installs the newer images of a deployment, or of one service.
+    Update { deployment: DeploymentName, service: Option<ServiceName> },
+    /// Restores the safety point of a revision, or else the safety point of the last update.
+    RollbackWithData { deployment: DeploymentName, revision: Option<u64> },
 }
 
 impl OperatorAction {
@@ -100,6 +106,7 @@ impl OperatorAction {
                 | Self::ShowLogs { .. }
                 | Self::Explain { .. }
                 | Self::ShowCluster
+                | Self::ShowOutdated { .. }
                 | Self::ShowRepo { .. }
                 | Self::ShowBuildLog { .. }
                 | Self::InspectNode { .. }
@@ -163,6 +170,17 @@ impl fmt::Display for OperatorAction {
             Self::Drill { deployment } => write!(f, "protect --drill {deployment}"),
             Self::ChangeSetting { key, value } => {
                 write!(f, "cluster set {} {}", quote(key), quote(value))
+            }
+            Self::ShowOutdated { deployment } => write!(f, "outdated {deployment}"),
+            Self::Update { deployment, service: Some(service) } => {
+                write!(f, "update {deployment}/{service}")
+            }
+            Self::Update { deployment, service: None } => write!(f, "update {deployment}"),
+            Self::RollbackWithData { deployment, revision: Some(revision) } => {
+                write!(f, "rollback {deployment} --with-data --to {revision}")
+            }
+            Self::RollbackWithData { deployment, revision: None } => {
+                write!(f, "rollback {deployment} --with-data")
             }
             Self::ShowRepo { repo } => write!(f, "repo show {repo}"),
             Self::ShowBuildLog { repo, deployment } => write!(f, "repo logs {repo} {deployment}"),

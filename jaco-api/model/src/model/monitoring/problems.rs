@@ -55,6 +55,8 @@ named_enum! {
         DnsRecords = "dns_records",
         /// A Git repository cannot be read, or one of its commits is not deployed.
         Repository = "repository",
+        /// Newer images are not installed, or their registry cannot be asked.
+        ImagesOutdated = "images_outdated",
     }
 }
 

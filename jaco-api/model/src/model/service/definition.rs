@@ -10,7 +10,7 @@ use super::{
 };
 use crate::model::{
     AnonymousPolicies, CopyPolicy, CronSchedule, Digest, FileId, NetworkName, NodeName, Replica,
-    RevisionOrigin, ServiceName, Span, container::is_default, runs_on,
+    RevisionOrigin, ServiceName, Span, UpdateRules, container::is_default, runs_on,
 };
 
 /// Number of starts of a scheduled run whose restart policy has no limit.
@@ -111,6 +111,10 @@ pub struct ServiceDefinition {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "is_default")]
     pub ignores_requests: bool,
+    /// The rules for updates of its image.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub updates: UpdateRules,
 
     // Earlier releases read the following fields from reserved labels, so `compat.rs` stores them there. A new field goes above.
     /// The facts about its mounts that the state machine and the scheduler need.
@@ -176,6 +180,7 @@ impl ServiceDefinition {
             sealed_dumps: None,
             anonymous_policies: AnonymousPolicies::default(),
             ignores_requests: false,
+            updates: UpdateRules::default(),
             storage: ServiceStorage::default(),
             copy_policies: BTreeMap::new(),
             bound_ports: Vec::new(),

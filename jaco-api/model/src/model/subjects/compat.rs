@@ -36,6 +36,7 @@ impl ProblemSubject {
             ("rollout", _) => ProblemSubject::Rollout(name.parse().ok()?),
             ("ports", _) => ProblemSubject::Ports(name.parse().ok()?),
             ("settings", _) => ProblemSubject::StoredSettings(name.parse().ok()?),
+            ("images", _) => ProblemSubject::Images(name.parse().ok()?),
             ("drill", _) => ProblemSubject::Drill(name.parse().ok()?),
             ("service", _) => {
                 let (deployment, service) = read_service(name)?;

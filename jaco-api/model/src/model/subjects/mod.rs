@@ -95,6 +95,8 @@ pub enum ProblemSubject {
         /// Its [label](super::StackStatus::label).
         label: String,
     },
+    /// The images of a deployment, compared with their tags.
+    Images(DeploymentName),
 }
 
 impl ProblemSubject {
@@ -116,6 +118,7 @@ impl fmt::Display for ProblemSubject {
             Self::Repo(repo) => write!(f, "repo/{repo}"),
             Self::CommitStatuses(repo) => write!(f, "forge/{repo}"),
             Self::Stack { repo, label } => write!(f, "stack/{repo}/{label}"),
+            Self::Images(deployment) => write!(f, "images/{deployment}"),
             Self::Node(node) => write!(f, "node/{node}"),
             Self::Disk(node) => write!(f, "disk/{node}"),
             Self::Rollout(deployment) => write!(f, "rollout/{deployment}"),

@@ -44,6 +44,9 @@ pub struct CopyPolicy {
     /// True if the volume is a cache, whose services start empty on another node when theirs is lost.
     #[serde(rename = "disposable", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_disposable: bool,
+    /// True if safety points leave the volume out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skips_safety_points: bool,
 }
 
 /// The rules for the anonymous volumes of a service. They have no names until a container exists.
@@ -152,6 +155,7 @@ impl CopyPolicy {
             max_pause: shorter(self.max_pause, other.max_pause),
             backup: None,
             is_disposable: false,
+            skips_safety_points: false,
             failover: self.failover.into_iter().chain(other.failover).reduce(|a, b| {
                 FailoverPolicy { after: a.after.max(b.after), max_loss: a.max_loss.min(b.max_loss) }
             }),

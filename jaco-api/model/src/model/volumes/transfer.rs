@@ -50,6 +50,9 @@ named_enum! {
         Restore = "restore",
         /// Starts the services of a lost node on their standing copy.
         Failover = "failover",
+        /// Makes a copy for a safety point. Such transfers are not listed.
+        #[doc(hidden)]
+        SafetyPoint = "safety_point",
     }
 }
 
@@ -100,7 +103,7 @@ named_enum! {
         Temporary = "temporary",
         /// It is updated regularly.
         Standing = "standing",
-        /// It has the data from before a move, an import or a clone, or of a volume that was given up.
+        /// It has the data from before a move, an import, a clone or an update, or of a volume that was given up.
         Previous = "previous",
         /// It has the data that a node had when its services failed over. Only a person deletes it.
         Diverged = "diverged",

@@ -6126,6 +6126,15 @@ pub struct Snapshot {
         ::prost::alloc::string::String,
         ::prost::alloc::vec::Vec<u8>,
     >,
+    /// The checks of images and the safety points as JSON, by deployment.
+    #[prost(btree_map = "string, bytes", tag = "88")]
+    pub updates: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::vec::Vec<u8>,
+    >,
+    /// The settings for updates as JSON; absent if they have never been changed.
+    #[prost(bytes = "vec", optional, tag = "89")]
+    pub update_settings: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 /// The setting `traefik_config`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6608,6 +6617,9 @@ pub struct RevisionRow {
     /// Since 0.1.3: the commit from which its content comes, as JSON.
     #[prost(bytes = "vec", optional, tag = "11")]
     pub commit: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// Since 0.1.3: the images that an update has replaced, as JSON.
+    #[prost(bytes = "vec", optional, tag = "12")]
+    pub update: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicaRow {
@@ -6956,7 +6968,7 @@ pub struct LogEntry {
     /// Numbers below 16 are reserved for the fields above.
     #[prost(
         oneof = "log_entry::Command",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70"
     )]
     pub command: ::core::option::Option<log_entry::Command>,
 }
@@ -7074,6 +7086,8 @@ pub mod log_entry {
         UpdateEdge(super::UpdateEdge),
         #[prost(message, tag = "69")]
         UpdateRepo(super::UpdateRepo),
+        #[prost(message, tag = "70")]
+        UpdateImages(super::UpdateImages),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7313,6 +7327,9 @@ pub struct ApplyWithVolumes {
     /// Since 0.1.3: the commit of a repository from which the manifest comes, as JSON.
     #[prost(bytes = "vec", optional, tag = "8")]
     pub source: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// Since 0.1.3: whether a safety point is taken, as JSON.
+    #[prost(bytes = "vec", optional, tag = "9")]
+    pub safety_point: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 /// Creates a one-off task.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7557,7 +7574,7 @@ pub struct Action {
     pub reason: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(
         oneof = "action::Action",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 60, 61, 62, 63, 64"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 60, 61, 62, 63, 64, 66"
     )]
     pub action: ::core::option::Option<action::Action>,
 }
@@ -7665,6 +7682,9 @@ pub mod action {
         /// Name of the service that gets virtual addresses.
         #[prost(string, tag = "64")]
         Address(::prost::alloc::string::String),
+        /// Since 0.1.3: a step of a safety point, as JSON.
+        #[prost(bytes, tag = "66")]
+        SafetyPoint(::prost::alloc::vec::Vec<u8>),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7859,6 +7879,14 @@ pub struct UpdateEdge {
 pub struct UpdateRepo {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// As JSON.
+    #[prost(bytes = "vec", tag = "2")]
+    pub change: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpdateImages {
+    #[prost(string, tag = "1")]
+    pub deployment: ::prost::alloc::string::String,
     /// As JSON.
     #[prost(bytes = "vec", tag = "2")]
     pub change: ::prost::alloc::vec::Vec<u8>,
