@@ -133,6 +133,9 @@ static VOLUME: Schema<CopyDraft> = Schema {
              empty on another node when theirs is lost or drained.",
             |d, n, r| d.policy.is_disposable = values::boolean(n, r) == Some(true),
         ),
+        accepted("safety_point", "`false` leaves the volume out of safety points.", |d, n, r| {
+            d.policy.skips_safety_points = values::boolean(n, r) == Some(false);
+        }),
     ],
 };
 

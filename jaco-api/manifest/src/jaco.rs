@@ -20,6 +20,7 @@ use super::{
     preview::{self, PreviewDraft},
     report::{Mark, ProblemList, cut},
     route::{self, RouteDraft},
+    updates::{UPDATES, UpdatesDraft},
     values,
     yaml::{self, YamlNode},
 };
@@ -44,6 +45,7 @@ pub(super) struct JacoDraft {
     /// The paths of the maintenance page and the error pages, by name.
     pub(super) pages: BTreeMap<String, (String, Mark)>,
     pub(super) previews: PreviewDraft,
+    pub(super) updates: UpdatesDraft,
     /// The variables of the project, if the client could read them.
     pub(super) variables: Option<ProjectVariables>,
     /// The file to send instead of the written one, if that has variables.
@@ -168,6 +170,18 @@ static JACO: Schema<JacoDraft> = Schema {
             |j, n, r| j.failover = copies::decode_default(n, r),
         ),
         accepted(
+            "updates",
+            "Treatment of newer images: `notify`, `check`, `off`, a cron expression, or \
+             `{schedule, timezone, min_age, except, include}`; default: the cluster's `updates`.",
+            |j, n, r| j.updates.decode(n, r),
+        ),
+        accepted(
+            "safety_point",
+            "`true` takes a safety point whenever an apply changes an image, and `false` never. \
+             Default: if it changes the image of a writer whose data has scheduled backups.",
+            |j, n, r| j.updates.rules.safety_point = values::boolean(n, r),
+        ),
+        accepted(
             "acme",
             "`on` (default) obtains certificates for routes without `tls`; \
              `off` serves these routes over plain HTTP.",
@@ -265,6 +279,7 @@ pub(super) fn describe() -> Vec<Supported> {
         .chain(route::describe())
         .chain(copies::describe())
         .chain(preview::PREVIEWS.describe())
+        .chain(UPDATES.describe())
         .collect()
 }
 

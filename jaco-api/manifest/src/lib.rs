@@ -46,6 +46,7 @@ mod traefik;
 #[doc(hidden)]
 pub mod typed;
 mod unused;
+mod updates;
 mod values;
 mod volumes;
 mod yaml;

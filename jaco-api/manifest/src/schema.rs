@@ -107,6 +107,12 @@ static JACO: MappingSchema = MappingSchema {
             Either(&Switch, &FAILOVER),
         ),
         SchemaKey(
+            "updates",
+            "`notify`, `check`, `off`, a schedule for installing newer images, or more options.",
+            Either(&Interval, &UPDATES),
+        ),
+        SchemaKey("safety_point", "Takes a safety point when an apply changes an image.", Truth),
+        SchemaKey(
             "acme",
             "`on` obtains certificates. With `off`, routes without `tls` use plain HTTP.",
             Switch,
@@ -116,6 +122,18 @@ static JACO: MappingSchema = MappingSchema {
             "Contact address for the CA that issues the certificates of this deployment.",
             Text("^[^@\\s]{1,64}@[^@\\s.]+(\\.[^@\\s.]+)+$"),
         ),
+    ],
+};
+
+static UPDATES: MappingSchema = MappingSchema {
+    of: "the updates of jaco.yaml",
+    required: &[],
+    keys: &[
+        SchemaKey("schedule", "A cron expression, `notify`, `check` or `off`.", Interval),
+        SchemaKey("timezone", "Time zone of the schedule.", Text("")),
+        SchemaKey("min_age", "Time for which an image must have been seen.", Text("")),
+        SchemaKey("except", "Services that are left out.", Texts(NAME)),
+        SchemaKey("include", "Services to update although they would be left out.", Texts(NAME)),
     ],
 };
 
@@ -143,6 +161,7 @@ static VOLUME: MappingSchema = MappingSchema {
             Either(&Switch, &FAILOVER),
         ),
         SchemaKey("disposable", "Marks a cache, which starts empty on another node.", Truth),
+        SchemaKey("safety_point", "`false` leaves the volume out of safety points.", Truth),
     ],
 };
 

@@ -24,6 +24,7 @@ use super::{
     privilege::{host_rights, name_rights},
     report::{Mark, ProblemList, cut},
     suggest,
+    updates::ListedService,
 };
 use jaco_model::{
     error::ErrorCode,
@@ -174,6 +175,7 @@ impl<'a> Merge<'a, '_, '_> {
         if !self.report.failed() {
             self.attach_policies(&mut document);
         }
+        self.check_update_rules();
         self.check_dependencies();
         self.check_published();
         self.check_shared_names(&document.networks);
@@ -191,6 +193,18 @@ impl<'a> Merge<'a, '_, '_> {
             None => self.note_rights(&document),
         }
         document
+    }
+
+    /// Reports the unknown services under `updates`. A typo must not update a database.
+    fn check_update_rules(&mut self) {
+        let compose = self.compose;
+        for ListedService { name, mark, .. } in &self.jaco.updates.listed {
+            if !compose.service_names.contains(name) && !compose.left_out.contains(name) {
+                self.jaco_report.within("updates", |report| {
+                    unknown_service(name, *mark, compose, self.report.file(), report);
+                });
+            }
+        }
     }
 
     /// Gives the volumes the rules of jaco.yaml.

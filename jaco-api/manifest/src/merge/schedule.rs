@@ -87,6 +87,7 @@ impl Merge<'_, '_, '_> {
                 n => n,
             },
             cron,
+            updates: self.jaco.updates.to_rules(name),
             ignores_requests: own.is_some_and(|o| o.watches_requests == Some(false)),
             bound_ports: draft.bound_ports.iter().map(|(port, _)| *port).collect(),
             initial_contents: storage.contents.clone(),

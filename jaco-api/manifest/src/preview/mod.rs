@@ -128,9 +128,10 @@ pub(super) fn isolate_storage(
         return;
     }
 
-    // A preview has no standing copies, backups or failover.
+    // A preview has no standing copies, backups, failover or updates.
     jaco.volumes.clear();
     jaco.failover = None;
+    jaco.updates = Default::default();
 
     let mut replaced = Vec::new();
     for (key, volume) in &mut compose.volumes {

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt::Write as _, fs, path::PathBuf};
 
 use jaco_manifest::{Supported, Treatment, supported};
 use jaco_model::model::{
-    AccessSettings, BackupSettings, EdgeSettings, MonitoringSettings, Settings,
+    AccessSettings, BackupSettings, EdgeSettings, MonitoringSettings, Settings, UpdateSettings,
 };
 use serde_json::Value;
 
@@ -166,6 +166,7 @@ fn every_setting_is_documented_with_its_default() {
     entries.extend(AccessSettings::default().entries());
     entries.extend(MonitoringSettings::default().entries());
     entries.extend(EdgeSettings::default().entries());
+    entries.extend(UpdateSettings::default().entries());
     let expected: Vec<(&str, String)> = entries
         .iter()
         .map(|(key, value)| {

@@ -8,6 +8,8 @@ maintenance_page: page.html
 error_pages: {default: page.html}
 previews: {domain: preview.example, tls: "*.preview.example", limit: 3}
 failover: {after: 3m, max_loss: 30m}
+safety_point: true
+updates: {schedule: 0 5 * * *, timezone: Europe/Berlin, min_age: 3d, except: [db], include: [store]}
 services:
   - name: web
     replicas: 2
@@ -80,5 +82,5 @@ volumes:
       dump: {command: dump, service: db, user: root}
       load: {command: load, service: admin, user: root}
     failover: {after: 4m, max_loss: 20m}
-  files: {consistency: stop}
+  files: {consistency: stop, safety_point: false}
   cache: {disposable: true}
