@@ -12,8 +12,8 @@ use serde_json::Value;
 
 use super::error::RegistryFailure;
 
-/// Maximum length of a response.
-const MAX_RESPONSE_BYTES: usize = 256 << 10;
+/// Maximum length of a response. Registries accept manifests of this size.
+const MAX_RESPONSE_BYTES: usize = 4 << 20;
 /// Maximum number of characters that are quoted of a response.
 const MAX_QUOTED_CHARS: usize = 300;
 

@@ -1,10 +1,10 @@
-//! Defines why a registry has not accepted credentials.
+//! Defines why a request to a registry has failed.
 
 use std::{error::Error, io};
 
 use jaco_model::error::{ApiError, ErrorCode};
 
-/// The reason why a registry has not accepted credentials, or could not be asked.
+/// The reason why a registry has refused a request, or could not be asked.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
 pub struct RegistryError(#[from] pub(crate) RegistryFailure);
@@ -24,9 +24,38 @@ pub(crate) enum RegistryFailure {
     PlainRealm { host: String, realm: String },
     #[error("{host} rejected the credentials of {username}: {response}")]
     Refused { host: String, username: String, response: String },
+    #[error("{host} requires credentials for this image, or does not have it: {response}")]
+    NeedsCredentials { host: String, response: String },
+    #[error("the rate limit of {host} has been reached: {response}")]
+    RateLimited { host: String, response: String },
 }
 
 impl RegistryError {
+    /// Returns whether no connection to the registry could be made.
+    #[must_use]
+    pub fn is_unreachable(&self) -> bool {
+        matches!(self.0, RegistryFailure::Unreachable { .. } | RegistryFailure::TimedOut(_))
+    }
+
+    /// Returns whether the registry has asked for fewer requests.
+    #[must_use]
+    pub fn is_rate_limit(&self) -> bool {
+        matches!(self.0, RegistryFailure::RateLimited { .. })
+    }
+
+    /// Describes the error with its remedy, but without the user name, which only administrators may see.
+    #[must_use]
+    pub fn into_public_message(self) -> String {
+        let (message, hint) = match &self.0 {
+            RegistryFailure::Refused { host, response, .. } => {
+                (format!("{host} rejected the cluster's credentials: {response}"), "replaces")
+            }
+            RegistryFailure::NeedsCredentials { .. } => (self.to_string(), "stores"),
+            _ => return ApiError::from(self).message,
+        };
+        format!("{message}; `jaco registry login` {hint} credentials")
+    }
+
     /// Returns whether another client would fail too. Otherwise, one with a proxy, a CA or a client
     /// certificate for the registry may succeed.
     #[must_use]

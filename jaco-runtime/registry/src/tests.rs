@@ -17,9 +17,12 @@ use jaco_model::{
 };
 use jaco_runtime::container::Credential;
 use jaco_test_machine::reserve_address;
+use serde_json::json;
 use tokio::net::TcpListener;
 
-use crate::{RegistryError, check_login, error::RegistryFailure};
+use crate::{
+    RegistryError, TagReader, check_login, documents::ImageManifest, error::RegistryFailure,
+};
 
 /// The header for `bob` with the password `right`.
 const BOB: &str = "Basic Ym9iOnJpZ2h0";
@@ -35,6 +38,7 @@ enum Kind {
     /// Has its server of tokens at this port of the loopback interface.
     TokenAt(u16),
     Broken,
+    Limited,
 }
 
 /// A registry that knows one user, or the identity token `identity`.
@@ -78,6 +82,7 @@ async fn answer(State(registry): State<Arc<FakeRegistry>>, request: Request) -> 
         _ if registry.kind == Kind::Broken => {
             (StatusCode::BAD_GATEWAY, "<html>nothing is behind this proxy</html>")
         }
+        _ if registry.kind == Kind::Limited => (StatusCode::TOO_MANY_REQUESTS, ""),
         _ if registry.kind == Kind::Open => (StatusCode::OK, "{}"),
         _ if registry.kind == Kind::Basic && login == Some(BOB) => (StatusCode::OK, "{}"),
         _ if login == Some("Bearer t0ken") => (StatusCode::OK, "{}"),
@@ -96,6 +101,9 @@ async fn answer(State(registry): State<Arc<FakeRegistry>>, request: Request) -> 
     };
     let answer = Response::builder().status(status).body(Body::from(answer));
     let mut answer = answer.unwrap();
+    if head.uri.path().ends_with("/1") {
+        answer.headers_mut().insert("docker-content-digest", digest("a").parse().unwrap());
+    }
     answer.headers_mut().insert(header::WWW_AUTHENTICATE, challenge.parse().unwrap());
     answer
 }
@@ -170,4 +178,78 @@ async fn a_server_of_tokens_that_does_not_answer_is_named() {
     assert_eq!(error.code, ErrorCode::RegistryUnreachable);
     assert!(error.message.starts_with(&format!("cannot reach 127.0.0.1:{port}: ")), "{error}");
     closing.abort();
+}
+
+fn digest(digit: &str) -> String {
+    format!("sha256:{}", digit.repeat(64))
+}
+
+impl FakeRegistry {
+    async fn read_tags(
+        &self,
+        tags: &[&str],
+        password: Option<&str>,
+    ) -> Result<Vec<String>, RegistryError> {
+        let credential =
+            password.map(|own| Credential { username: "bob".into(), password: own.into() });
+        let mut reader =
+            TagReader::new(&self.address.parse().unwrap(), true, Path::new("/nonexistent"))?;
+        let mut digests = Vec::new();
+        for tag in tags {
+            digests.extend(
+                reader.read_digest(&format!("{}/{tag}", self.address), credential.as_ref()).await?,
+            );
+        }
+        Ok(digests)
+    }
+}
+
+#[tokio::test]
+async fn a_tag_costs_one_head_request_after_the_first_challenge() {
+    for (kind, heads, tokens) in [(Kind::Open, 3, 0), (Kind::Basic, 4, 0), (Kind::Token, 4, 2)] {
+        let registry = FakeRegistry::start(kind).await;
+        let digests = registry.read_tags(&["web:1", "db:1", "web:1"], Some("right")).await.unwrap();
+        assert_eq!(digests, vec![digest("a"); 3]);
+
+        let requests = registry.requests.lock().unwrap();
+        let count = |start| requests.iter().filter(|own| own.starts_with(start)).count();
+        assert_eq!([count("HEAD"), count("GET /token"), count("GET /v2")], [heads, tokens, 0]);
+    }
+}
+
+#[tokio::test]
+async fn without_the_header_the_digest_is_computed() {
+    let digests = FakeRegistry::start(Kind::Open).await.read_tags(&["web"], None).await.unwrap();
+    assert_eq!(
+        digests,
+        ["sha256:44136fa355b3678a1146ad16f7e8649e94fb4fc21fe77e8310c060f61caaff8a"]
+    );
+}
+
+#[tokio::test]
+async fn a_refused_lookup_has_its_reason_but_not_the_user() {
+    for (kind, password, reason) in [
+        (Kind::Limited, None, "has been reached: 429"),
+        (Kind::Basic, None, "requires credentials"),
+        (Kind::Basic, Some("wrong"), "rejected the cluster's credentials: 401"),
+        (Kind::Token, Some("wrong"), "incorrect username or password"),
+    ] {
+        let error =
+            FakeRegistry::start(kind).await.read_tags(&["web:1"], password).await.unwrap_err();
+        assert_eq!(error.is_rate_limit(), kind == Kind::Limited);
+        let message = error.into_public_message();
+        assert!(message.contains(reason) && !message.contains("bob"), "{message}");
+    }
+}
+
+#[test]
+fn an_index_is_read_without_attestations_and_invalid_digests() {
+    let entry = |os, architecture, digest: &str| json!({"digest": digest, "platform": {"os": os, "architecture": architecture}});
+    let entries = [
+        entry("linux", "amd64", &digest("a")),
+        entry("unknown", "unknown", &digest("b")),
+        entry("linux", "arm64", "../../other"),
+    ];
+    let index = ImageManifest::parse(json!({"manifests": entries}).to_string().as_bytes());
+    assert_eq!(index, Some(ImageManifest::Index([("linux/amd64".into(), digest("a"))].into())));
 }

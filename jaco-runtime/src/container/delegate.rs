@@ -29,6 +29,7 @@ macro_rules! for_all_methods {
             fn completes_images() -> bool;
             fn reuses_blobs() -> bool;
             fn mounts_subpaths() -> bool;
+            fn pulls_from_registries() -> bool;
 
             async ping() -> ();
             async version() -> EngineVersion;

@@ -225,6 +225,11 @@ pub trait ContainerRuntime: Send + Sync + 'static {
     fn mounts_subpaths(&self) -> bool {
         false
     }
+    /// Returns whether it pulls from the registries that the names of images specify, so that the
+    /// node may check their tags directly. Otherwise the node calls [`Self::registry_digest`].
+    fn pulls_from_registries(&self) -> bool {
+        false
+    }
 
     /// Lists the containers with all these labels, in any state.
     async fn list(&self, labels: &Labels) -> Result<Vec<ContainerSummary>, RuntimeError>;

@@ -359,6 +359,9 @@ impl ContainerRuntime for DockerRuntime {
     async fn running_mounts(&self) -> Result<Vec<ContainerMounts>, RuntimeError> {
         self.list_running_mounts().await
     }
+    fn pulls_from_registries(&self) -> bool {
+        true
+    }
     fn mounts_subpaths(&self) -> bool {
         let session = self.cached_session();
         session.as_ref().is_some_and(|s| needs::supports_subpaths(s.client.client_version()))

@@ -82,8 +82,14 @@ pub(crate) fn interpolation(data: &[u8]) {
     }
 }
 
-/// Reads how a registry wants clients to log in. The URL must be equal after it is written with quotes and read again.
+/// Reads the responses of a registry: a manifest, and how it wants clients to log in. The URL of a
+/// login must be equal after it is written with quotes and read again.
 pub(crate) fn challenge(data: &[u8]) {
+    // A digest becomes a part of a URL.
+    for digest in jaco_registry::fuzzing::list_digests(data) {
+        assert!(digest.chars().all(|own| own.is_ascii_alphanumeric() || own == ':'), "{digest}");
+    }
+
     let Some(text) = super::text(data) else { return };
     let Some(realm) = token_realm(text) else { return };
     let quoted = realm.replace('\\', "\\\\").replace('"', "\\\"");

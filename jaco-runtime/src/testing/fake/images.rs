@@ -7,6 +7,13 @@ use crate::container::{DiskSpace, EngineImage, ImageRef, RuntimeError, full_refe
 const IMAGE_BYTES: u64 = 1 << 20;
 
 impl FakeRuntime {
+    /// Returns the image that a container was created from. `id` is an id or a name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn find_image(&self, id: &str) -> String {
+        self.lock().find_mut(id).map(|fake| fake.request.spec.image.clone()).unwrap_or_default()
+    }
+
     /// Gives the images a disk with room for this many.
     pub fn set_disk(&self, images: u64) -> &Self {
         self.lock().disk_bytes = Some(images * IMAGE_BYTES);
