@@ -14,5 +14,6 @@ pub mod summary;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod traffic;
+pub mod updates;
 
 use jaco_durable as durable;

@@ -10,7 +10,10 @@ use jaco_model::model::{
 };
 
 use crate::{
-    command::{Command, Envelope, UpdateNode, add_member, keep_volumes, stop_tasks},
+    command::{
+        Command, Envelope, UpdateNode, add_member, interrupt_safety_points, keep_volumes,
+        stop_tasks,
+    },
     state::{Cluster, State, Transaction, first_position, payload},
 };
 
@@ -59,6 +62,7 @@ pub fn begin_incarnation(
     // A task may have run since the backup, and must not run again.
     for deployment in backup.deployments() {
         stop_tasks(&mut tx, &deployment.name);
+        interrupt_safety_points(&mut tx, &deployment.name);
     }
     keep_volumes(&mut tx);
     // Transfers may have gone on since the backup.

@@ -45,6 +45,8 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         monitoring,
         edge,
         repos,
+        updates,
+        update_settings,
         modes,
         data_losses,
         inventoried_nodes,
@@ -96,6 +98,8 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         && *monitoring == other.monitoring
         && *edge == other.edge
         && is_same(repos, &other.repos)
+        && is_same(updates, &other.updates)
+        && *update_settings == other.update_settings
         && is_same(modes, &other.modes)
         && is_same(copies, &other.copies)
         && is_same(volume_backups, &other.volume_backups)

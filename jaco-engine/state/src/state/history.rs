@@ -74,6 +74,7 @@ impl State {
     pub(super) fn surplus_revisions(&self, deployment: &Deployment) -> Vec<u64> {
         let limit = self.settings.revision_retention as usize;
         let mut kept = needed_revisions(deployment);
+        kept.extend(self.list_saved_revisions(&deployment.name));
         let numbers: Vec<u64> = self.stored_revisions(&deployment.name).map(|r| r.number).collect();
         let excess = numbers.len().saturating_sub(limit);
         if excess == 0 {
@@ -113,6 +114,7 @@ pub fn has_same_content(one: &StoredRevision, other: &StoredRevision) -> bool {
         undone: _,
         translated_with: _,
         commit: _,
+        update: _,
         released: _,
     } = one;
     let has_service = |(name, service): (&ServiceName, &StoredService)| {

@@ -36,6 +36,7 @@ mod table;
 mod tasks;
 mod traefik;
 mod transaction;
+mod updates;
 mod version;
 mod view;
 mod volumes;
@@ -48,8 +49,8 @@ use jaco_model::model::{
     AccessSettings, AuditEvent, BackupSettings, ClusterId, Deployment, DeploymentName, Digest,
     Domain, FileId, Identity, JoinToken, NamedFile, NetworkName, Node, NodeId, NodeName,
     OperatorToken, Protocol, Replica, ReplicaEvent, ReplicaId, RepoName, Sealed, ServiceName,
-    Settings, StoredCertificate, Subnet, SubnetKey, Timestamp, VirtualAddress, VirtualAddressKey,
-    VolumeBackupStatus, VolumeCopy, VolumeTransfer,
+    Settings, StoredCertificate, Subnet, SubnetKey, Timestamp, UpdateSettings, VirtualAddress,
+    VirtualAddressKey, VolumeBackupStatus, VolumeCopy, VolumeTransfer,
 };
 
 pub use addresses::AddressCount;
@@ -81,6 +82,10 @@ pub use table::{RowChange, Table};
 pub use tasks::{InactiveServices, TaskDefinition};
 pub use traefik::StoredTraefikConfig;
 pub use transaction::{Transaction, payload};
+pub use updates::{
+    CandidateBuild, CheckFailure, ImageFinding, OpenDataRollback, PendingSafetyPoint,
+    RevisionUpdate, SafetyPointPart, SafetyStage, StoredSafetyPoint, TagVerdict, UpdateRecord,
+};
 pub use view::TokenMatch;
 pub use volumes::copies::Tombstone;
 pub(crate) use volumes::exposure::{BackupPlace, find_coverage};
@@ -190,6 +195,9 @@ pub struct State {
     pub(crate) edge: Arc<EdgeState>,
     /// The Git repositories from which the cluster deploys.
     pub(crate) repos: Table<RepoName, StoredRepo>,
+    /// The checks of images, and the safety points.
+    pub(crate) updates: Table<DeploymentName, UpdateRecord>,
+    pub(crate) update_settings: Arc<UpdateSettings>,
     /// The deployments that are in maintenance or are previews.
     pub(crate) modes: Table<DeploymentName, DeploymentMode>,
     /// Data that operators have given up, by service.

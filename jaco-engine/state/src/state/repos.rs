@@ -325,12 +325,11 @@ impl State {
         let has_commit = self.active_revision(name)?.commit.is_some();
         let is_later = |number| !has_commit || applied.is_none_or(|own| number > own.revision);
         let base = self.revision_before_scaling(name, row.revision)?;
-        match base.origin {
-            RevisionOrigin::Apply if is_later(base.number) => {
-                Some(Intervention::Applied(base.number))
-            }
-            RevisionOrigin::Rollback(_) if is_later(base.number) => {
-                Some(Intervention::RolledBack(base.number))
+        let (number, origin) = base.manifest_origin();
+        match origin {
+            RevisionOrigin::Apply if is_later(number) => Some(Intervention::Applied(number)),
+            RevisionOrigin::Rollback(_) if is_later(number) => {
+                Some(Intervention::RolledBack(number))
             }
             _ if base.number != row.revision && is_later(row.revision) => {
                 Some(Intervention::Scaled)

@@ -59,6 +59,8 @@ pub struct StoredRevision {
     pub acme_email: Option<String>,
     /// The commit from which its content comes.
     pub commit: Option<GitCommit>,
+    /// Present if it differs from the previous revision only in newer builds of the same tags.
+    pub update: Option<super::RevisionUpdate>,
     /// The update that this automatic rollback has undone, until the next apply.
     pub(crate) undone: Option<UndoneUpdate>,
     /// Digest of the `traefik_config` with which its labels were translated, if it has such routes.
@@ -75,6 +77,12 @@ pub(crate) struct UndoneUpdate {
 }
 
 impl StoredRevision {
+    /// Returns the number and the cause of the revision that has brought its manifest. An update of
+    /// images changes neither.
+    pub(crate) fn manifest_origin(&self) -> (u64, RevisionOrigin) {
+        self.update.as_ref().map_or((self.number, self.origin), |own| (own.base, own.base_origin))
+    }
+
     pub(crate) fn new(
         number: u64,
         origin: RevisionOrigin,
@@ -95,6 +103,7 @@ impl StoredRevision {
             routes,
             acme_email,
             commit: None,
+            update: None,
             undone: None,
             translated_with: None,
             released,

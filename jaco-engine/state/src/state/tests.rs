@@ -130,6 +130,9 @@ fn full() -> State {
     s.state.access_settings = Arc::new(access);
     Arc::make_mut(&mut s.state.edge).records.insert([192, 0, 2, 1].into());
     s.state.repos.put(name("infra"), Arc::new(crate::repos::tests::create_repo()));
+    let updates = super::UpdateRecord { pending: Some(Default::default()), ..Default::default() };
+    s.state.updates.put(name("shop"), Arc::new(updates));
+    Arc::make_mut(&mut s.state.update_settings).exceptions.push("shop/db".to_owned());
     s.state.traefik_config = Some(Arc::new(crate::testing::builders::traefik_config("http: {}")));
     s.state
 }

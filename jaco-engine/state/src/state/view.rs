@@ -54,6 +54,7 @@ impl State {
             self.backup_settings.entries().into_iter().chain(self.access_settings.entries());
         let traefik = (StoredTraefikConfig::KEY, self.describe_traefik_config());
         let newer = newer.chain(self.monitoring.settings.entries()).chain([traefik]);
+        let newer = newer.chain(self.update_settings.entries());
         newer.chain(self.edge.settings.entries()).chain(self.settings.entries()).collect()
     }
     /// Members in order of their numbers.

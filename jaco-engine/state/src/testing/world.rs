@@ -289,6 +289,7 @@ impl World {
             Action::Create { service, slot: Some(slot), .. } => {
                 format!("create {deployment}.{service}.{slot}")
             }
+            Action::SafetyPoint(step) => format!("safety point {step:?}"),
             Action::Address { service } => format!("address {deployment}.{service}"),
             Action::Accompany { service, lead } => format!("accompany {lead} by {service}"),
             Action::Prepare { replica } => format!("prepare {replica}"),

@@ -18,6 +18,7 @@ const DECIDING: &[&str] = &[
     "jaco-engine/state/src/command",
     "jaco-engine/state/src/edge",
     "jaco-engine/state/src/repos",
+    "jaco-engine/state/src/updates",
     "jaco-engine/state/src/state",
     "jaco-engine/state/src/scheduler",
     "jaco-engine/state/src/assignment",

@@ -154,6 +154,7 @@ impl Row for (DeploymentName, Arc<StoredRevision>) {
             undone_reason: self.1.undone.as_ref().map(|undone| undone.reason.clone()),
             undone_revision: self.1.undone.as_ref().map_or(0, |undone| undone.revision),
             commit: self.1.commit.as_ref().map(json),
+            update: self.1.update.as_ref().map(json),
             translated_with: self.1.translated_with.map(|digest| digest.0.to_vec()),
         }
     }
@@ -173,6 +174,7 @@ impl Row for (DeploymentName, Arc<StoredRevision>) {
         revision.undone =
             m.undone_reason.map(|reason| UndoneUpdate { revision: m.undone_revision, reason });
         revision.commit = m.commit.map(|bytes| from_json("commit", &bytes)).transpose()?;
+        revision.update = m.update.map(|bytes| from_json("update", &bytes)).transpose()?;
         revision.translated_with =
             m.translated_with.map(|bytes| digest("translated_with", &bytes)).transpose()?;
         Ok((parse("deployment", &m.deployment)?, Arc::new(revision)))

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use jaco_model::model::{CopyRole, DeletionCause, Deployment, DeploymentName};
+use jaco_model::model::{CopyRole, DeletionCause, Deployment, DeploymentName, UpdateSettings};
 
 use super::Transaction;
-use crate::state::{DeploymentMode, InactiveServices, StoredRevision, index::Claims};
+use crate::state::{DeploymentMode, InactiveServices, StoredRevision, UpdateRecord, index::Claims};
 
 impl Transaction<'_> {
     /// Adds or replaces a deployment. The revision that it names must be added before.
@@ -39,6 +39,7 @@ impl Transaction<'_> {
             self.remove_event(replica, sequence);
         }
         self.put_inactive_services(name, None);
+        self.state.updates.remove(name);
         self.edit_mode(name, |mode| {
             mode.maintenance = None;
             mode.drill = None;
@@ -72,6 +73,28 @@ impl Transaction<'_> {
             self.state.modes.put(name.clone(), Arc::new(new));
         }
         self.changed.extend(self.state.deployment(name).map(|row| row.name.clone()));
+    }
+
+    /// Changes the record of a deployment's updates.
+    pub(crate) fn edit_updates(
+        &mut self,
+        name: &DeploymentName,
+        edit: impl FnOnce(&mut UpdateRecord),
+    ) {
+        let mut new = self.state.updates(name).clone();
+        edit(&mut new);
+        if new != *self.state.updates(name) && self.state.deployment(name).is_some() {
+            self.state.updates.put(name.clone(), Arc::new(new));
+            self.changed.insert(name.clone());
+        }
+    }
+
+    /// Replaces the settings for updates.
+    pub(crate) fn put_update_settings(&mut self, settings: UpdateSettings) {
+        if settings != *self.state.update_settings {
+            self.state.update_settings =
+                Arc::new(UpdateSettings { changed_at: self.at, ..settings });
+        }
     }
 
     /// Forgets a preview, together with the copies of its volumes.

@@ -107,6 +107,7 @@ impl State {
                 && transfer.is_undecided()
                 && transfer.volumes.iter().any(|volume| volume.deployment == *deployment)
         });
+        let is_restoring = is_restoring || self.updates(deployment).rollback.is_some();
         if is_restoring || self.incarnation() == 0 {
             return is_restoring;
         }

@@ -251,7 +251,7 @@ impl State {
     }
 
     /// Returns what a transfer must wait for before it stops services: it interrupts no job, task or rollout. During a
-    /// recovery, or while a deployment waits for data, only running jobs count: everything else may be waiting for this
+    /// recovery, or while a deployment waits for data or a safety point, only running jobs count: everything else may be waiting for this
     /// transfer, or for one that is queued behind it.
     pub fn find_stop_obstacle(&self, transfer: &VolumeTransfer) -> Option<String> {
         self.interrupted_replicas(transfer).iter().filter(|r| r.intent == Intent::Run).find_map(
@@ -262,8 +262,9 @@ impl State {
                         .is_some_and(|s| s.schedule.mode == Mode::Job);
                 let is_running_job =
                     is_job && replica.is_running() && !is_cut_off(self, replica.node);
-                let may_be_stalled =
-                    transfer.kind.is_recovery() || self.waits_for_data(&replica.id.deployment);
+                let may_be_stalled = transfer.kind.is_recovery()
+                    || self.waits_for_data(&replica.id.deployment)
+                    || self.is_using_safety_point(&replica.id.deployment);
                 if may_be_stalled && !is_running_job {
                     return None;
                 }
@@ -295,6 +296,10 @@ impl State {
     /// Returns whether a transfer waits for another one that is ahead of it. Apart from the urgent
     /// kinds, a deployment has one transfer at a time, and a node one outgoing move.
     fn yields_to(&self, transfer: &VolumeTransfer, other: &VolumeTransfer) -> bool {
+        // A safety point begins when nothing is in its way, and its copies wait for each other.
+        if transfer.kind == TransferKind::SafetyPoint {
+            return false;
+        }
         let is_independent = self.supports(Feature::IndependentCopies);
         if is_independent && transfer.kind == TransferKind::Copy {
             return self.blocks_standing_copy(other, transfer);
@@ -344,7 +349,7 @@ impl State {
                     || other.consistency == CopyConsistency::Stop
                     || copy.is_some_and(|copy| copy.role == CopyRole::Standing)
             }
-            TransferKind::Export | TransferKind::Clone
+            TransferKind::Export | TransferKind::Clone | TransferKind::SafetyPoint
                 if !update.volumes.iter().any(is_written) =>
             {
                 other.source_copy.is_none()
