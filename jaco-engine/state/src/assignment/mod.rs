@@ -142,6 +142,9 @@ pub fn waiting_on(state: &State, replica: &Replica) -> Vec<String> {
     if replica.intent == Intent::Remove || depend::has_started(replica) {
         return Vec::new();
     }
+    if let Some(awaited) = state.find_safety_hold(replica) {
+        return vec![awaited.to_owned()];
+    }
     if let Some(transfer) = state.holding_transfer(replica) {
         return vec![format!("the {} of its data", transfer.kind)];
     }

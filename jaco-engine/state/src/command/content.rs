@@ -184,6 +184,7 @@ pub(super) fn put_revision(
     let name = deployment.name.clone();
     tx.put_deployment(Deployment { revision: number, last_revision: number, ..deployment });
     name_volumes(tx, &name);
+    super::updates::follow_revision(tx, &name, origin);
     number
 }
 

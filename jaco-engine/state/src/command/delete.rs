@@ -36,6 +36,7 @@ impl DeleteDeployment {
         }
         let deployment = content::find_deployment(tx.view(), &self.deployment)?;
         tx.pin_protection(&self.deployment);
+        super::updates::safety_point::discard_copies(tx, &self.deployment);
         let mut volumes: Vec<_> = tx
             .view()
             .volumes_of(&self.deployment)

@@ -12,7 +12,9 @@ use jaco_model::{
     pb,
 };
 
-use super::{Outcome, content, file, generation, rejection::Rejection, rollout};
+use super::{
+    Outcome, content, file, generation, rejection::Rejection, rollout, updates::data_rollback,
+};
 use crate::state::{
     RevisionContent, StoredRevision, StoredService, Transaction, payload,
     row::{Row, named_keys, required, text_keys},
@@ -44,6 +46,7 @@ impl ApplyDefinition {
         let present = tx.view().deployment(&self.deployment).cloned();
         if let Some(deployment) = &present {
             content::refuse_deleting(deployment)?;
+            data_rollback::refuse_while_open(tx.view(), &self.deployment)?;
         }
         let in_force = tx.view().active_revision(&self.deployment).cloned();
         let desired = self.content(in_force.as_deref());

@@ -37,6 +37,7 @@ mod subnet;
 mod tasks;
 mod token;
 mod traefik;
+mod updates;
 mod volumes;
 
 use jaco_model::{
@@ -79,6 +80,11 @@ pub(crate) use tasks::stop_tasks;
 pub use tasks::{CreateTask, StopTask};
 pub use token::{IssueToken, RevokeToken};
 pub use traefik::SetTraefikConfig;
+pub(crate) use updates::interrupt_safety_points;
+pub use updates::{
+    ImageChange, UpdateImages, UpdatedService,
+    safety_point::{SafetyRequest, SafetyStep},
+};
 pub use volumes::NoteVolumes;
 pub use volumes::backup_changes::RecordBackupChange;
 pub use volumes::bind_to_volumes;
@@ -252,6 +258,8 @@ commands! {
     UpdateEdge(Box<UpdateEdge>),
     /// Changes a Git repository, or records the progress of its commits.
     UpdateRepo(Box<UpdateRepo>),
+    /// Records a check of images, starts an update, or restores a safety point.
+    UpdateImages(Box<UpdateImages>),
 }
 
 /// The result of applying a command.

@@ -13,14 +13,14 @@ use jaco_model::{
 };
 
 use super::{
-    Outcome, address, content, cron, generation,
+    Outcome, SafetyStep, address, content, cron, generation,
     placing::{create, relocate, remove},
     rejection::Rejection,
     rollout, sidecar, subnet,
 };
 use crate::state::{
     RolloutFloor, StoredService, Transaction, payload, rollout_floor,
-    row::{Row, enumeration, required},
+    row::{Row, enumeration, from_json, json, required},
 };
 
 /// Carries out the decisions of the scheduler for one deployment. They are valid only for the version that it read.
@@ -108,6 +108,8 @@ pub enum Action {
         /// The reason.
         reason: String,
     },
+    /// Takes the next step of a safety point.
+    SafetyPoint(SafetyStep),
     /// Ends the rollout or gives it up.
     EndRollout(RolloutEnd),
     /// Starts a run. Starts it again if its former node is lost.
@@ -214,6 +216,7 @@ impl Action {
             Self::CountFailure { service, reason } => {
                 rollout::count_failure(tx, name, service, reason)?;
             }
+            Self::SafetyPoint(step) => step.apply(tx, name)?,
             Self::EndRollout(end) => rollout::end(tx, name, end)?,
             Self::StartRun { service, tick, node } => cron::start(tx, name, service, *tick, *node)?,
             Self::CancelRun { service, tick, reason } => {
@@ -382,6 +385,7 @@ impl Row for Action {
                 service: service.to_string(),
                 reason: reason.clone(),
             }),
+            Self::SafetyPoint(step) => Wire::SafetyPoint(json(step)),
             Self::EndRollout(end) => Wire::EndRollout(end.write()),
             Self::StartRun { service, tick, node } => Wire::StartRun(StartRun {
                 service: service.to_string(),
@@ -432,6 +436,7 @@ impl Row for Action {
             Wire::CountFailure(m) => {
                 Self::CountFailure { service: parse("service", &m.service)?, reason: m.reason }
             }
+            Wire::SafetyPoint(step) => Self::SafetyPoint(from_json("safety_point", &step)?),
             Wire::EndRollout(m) => Self::EndRollout(RolloutEnd::read(m)?),
             Wire::StartRun(m) => Self::StartRun {
                 service: parse("service", &m.service)?,

@@ -8,7 +8,7 @@ use jaco_model::{
     pb,
 };
 
-use super::{Outcome, content, cron, generation, rejection::Rejection};
+use super::{Outcome, content, cron, generation, rejection::Rejection, updates::data_rollback};
 use crate::state::{StoredRevision, Transaction, payload, row::Row};
 
 /// Recreates the containers of the current revision.
@@ -39,6 +39,9 @@ impl RestartDeployment {
         let mut row = Deployment::clone(&deployment);
         if tx.view().supports(Feature::ProblemRecords) {
             cron::rewind_schedules(&mut row, tx.at(), concerned);
+        }
+        if self.services.is_empty() {
+            data_rollback::give_up_if_failed(tx, &self.deployment);
         }
         let number = roll(tx, &row, concerned)?;
         tx.audit(

@@ -7,7 +7,7 @@ use jaco_model::{
     pb,
 };
 
-use super::{Outcome, content, file, generation, rejection::Rejection};
+use super::{Outcome, content, file, generation, rejection::Rejection, updates::data_rollback};
 use crate::state::{RevisionContent, State, Transaction, payload, row::Row};
 
 /// Restores the content of an earlier revision.
@@ -23,6 +23,7 @@ impl RollbackDeployment {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
         let deployment = content::find_deployment(tx.view(), &self.deployment)?;
         content::refuse_deleting(&deployment)?;
+        data_rollback::refuse_while_open(tx.view(), &self.deployment)?;
         let to = self.target(tx.view(), &deployment)?;
         if to == deployment.revision {
             return Ok(Outcome::RolledBack { restored: to, number: to });

@@ -7,7 +7,7 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         AccessSettings, AuditKind, BackupSettings, EdgeSettings, InvalidSetting,
-        MonitoringSettings, Settings,
+        MonitoringSettings, Settings, UpdateSettings,
     },
     pb,
 };
@@ -42,6 +42,8 @@ impl SetSetting {
         } else if MonitoringSettings::KEYS.contains(&key) {
             let new = before.monitoring().settings.with(key, value).map_err(invalid)?;
             tx.edit_monitoring().settings = new;
+        } else if UpdateSettings::KEYS.contains(&key) {
+            tx.put_update_settings(before.update_settings().with(key, value).map_err(invalid)?);
         } else if EdgeSettings::KEYS.contains(&key) {
             let new = before.edge().settings.with(key, value).map_err(invalid)?;
             refuse_pooled_address(before.settings(), &new)?;

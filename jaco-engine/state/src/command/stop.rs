@@ -6,7 +6,7 @@ use jaco_model::{
     pb,
 };
 
-use super::{Outcome, content, cron, rejection::Rejection, stop_tasks};
+use super::{Outcome, content, cron, rejection::Rejection, stop_tasks, updates::safety_point};
 use crate::state::{Transaction, payload, row::Row};
 
 /// Stops or starts a deployment.
@@ -29,6 +29,7 @@ impl SetStopped {
         };
         if self.stopped {
             stop_tasks(tx, &self.deployment);
+            safety_point::discard_copies(tx, &self.deployment);
         }
         let number = deployment.revision;
         if deployment.phase == phase {

@@ -109,6 +109,11 @@ impl<'a> Batch<'a> {
                         self.report("a failure is counted without a rollout");
                     }
                 }
+                Action::SafetyPoint(_) => {
+                    if !self.state.is_using_safety_point(&self.deployment.name) {
+                        self.report("a step is planned without a safety point");
+                    }
+                }
                 Action::EndRollout(end) => self.check_end(end, at == last),
                 Action::StartRun { service, tick, node } => {
                     self.check_create(service, *node, None);

@@ -60,6 +60,7 @@ mod requests;
 mod restart;
 mod rollout;
 mod runs;
+mod safety_points;
 mod scale_down;
 mod sidecar;
 pub mod standby;

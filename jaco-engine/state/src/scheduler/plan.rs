@@ -8,11 +8,15 @@ use jaco_model::model::{
 };
 
 use super::{
-    Readings, check, clients, eviction, input::ServiceInput, pass::Pass, replace, requests,
-    rollout, runs, successors, tasks,
+    Readings, check, clients, eviction,
+    input::ServiceInput,
+    pass::Pass,
+    replace, requests, rollout, runs,
+    safety_points::{self, SafetyGate},
+    successors, tasks,
 };
 use crate::{
-    command::{Action, Reconcile},
+    command::{Action, Reconcile, SafetyStep},
     state::State,
     traffic::RequestTrials,
 };
@@ -87,6 +91,10 @@ pub fn plan_with_trials(
 fn deployment_steps<'a>(pass: &mut Pass<'a>, deployment: &'a Deployment) -> Vec<Action> {
     let state = pass.state;
     let name = &deployment.name;
+    if let Some(end) = safety_points::end_data_rollback(state, deployment) {
+        return vec![end];
+    }
+
     let revision = match deployment.phase {
         DeploymentPhase::Running => state.stored_revision(name, deployment.revision),
         DeploymentPhase::Stopped | DeploymentPhase::Deleting { .. } => None,
@@ -121,7 +129,21 @@ fn deployment_steps<'a>(pass: &mut Pass<'a>, deployment: &'a Deployment) -> Vec<
         let is_due = successors::is_due(state, deployment, name, planned);
         (planned.schedule.beside.is_some(), !is_due)
     });
-    let (mut actions, end) = rollout::failures(pass, deployment, &services);
+    let gate = safety_points::plan_safety_point(pass, deployment, &services);
+    if let SafetyGate::Only(actions) = gate {
+        return actions;
+    }
+    let is_closed = matches!(gate, SafetyGate::Closed);
+    let is_held =
+        |service: &ServiceInput<'_>| is_closed && safety_points::is_waiting(state, service);
+
+    // While no new container may start, the rollout has neither failed nor succeeded.
+    let is_undecided = state.is_using_safety_point(name);
+    let (mut actions, end) = if is_undecided {
+        (Vec::new(), None)
+    } else {
+        rollout::failures(pass, deployment, &services)
+    };
     if let Some(end) = end {
         // This may put another revision in force, so nothing else is planned with it.
         actions.push(Action::EndRollout(end));
@@ -134,7 +156,7 @@ fn deployment_steps<'a>(pass: &mut Pass<'a>, deployment: &'a Deployment) -> Vec<
         }
     }
     let mut progress = Vec::new();
-    for (service, counters) in &services {
+    for (service, counters) in services.iter().filter(|(service, _)| !is_held(service)) {
         if let Some(at) = service.wake_at {
             pass.wake(at);
         }
@@ -148,15 +170,26 @@ fn deployment_steps<'a>(pass: &mut Pass<'a>, deployment: &'a Deployment) -> Vec<
     }
     for (name, planned) in revision.services.iter().filter(|(_, s)| s.schedule.cron.is_some()) {
         let service = ServiceInput::new(pass, deployment, revision, name, planned);
-        actions.extend(runs::steps(pass, &service));
+        if !is_held(&service) {
+            actions.extend(runs::steps(pass, &service));
+        }
     }
     actions.extend(runs::orphans(state, deployment));
-    let end = rollout::completion(state, deployment, &services, &progress, &actions);
+    let end = if is_undecided {
+        None
+    } else {
+        rollout::completion(state, deployment, &services, &progress, &actions)
+    };
     let rolling =
         end.is_none() && deployment.rollout.as_ref().is_some_and(|r| r.ended_at.is_none());
-    let dropped = dropped(state, deployment, &revision.services, rolling, &actions);
-    actions.extend(dropped);
+    if !is_closed {
+        let dropped = dropped(state, deployment, &revision.services, rolling, &actions);
+        actions.extend(dropped);
+    }
     actions.extend(tasks::steps(pass, deployment));
+    if matches!(gate, SafetyGate::Opening) {
+        actions.push(Action::SafetyPoint(SafetyStep::Capture));
+    }
     actions.extend(end.map(Action::EndRollout));
     eviction::explain_removals(state, revision, &mut actions);
     actions

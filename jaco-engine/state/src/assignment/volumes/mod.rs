@@ -48,7 +48,8 @@ pub(super) fn assign_volumes(
     let schedule = &state.service_of_replica(replica).filter(|_| runs)?.schedule;
     let mut assigned = AssignedVolumes::default();
     assigned.releases_data = (!schedule.depends_on.is_empty() && may_hold_data(state, replica))
-        || state.holding_transfer(replica).is_some();
+        || state.holding_transfer(replica).is_some()
+        || state.find_safety_hold(replica).is_some();
     if spec.mounts.is_empty() {
         return assigned.releases_data.then_some(assigned);
     }

@@ -176,6 +176,7 @@ fn commands() -> Vec<Command> {
     };
     let all = vec![
         Command::ApplyWithVolumes(Box::new(ApplyWithVolumes {
+            safety_point: Some(crate::command::SafetyRequest::Implied),
             preview: jaco_model::model::PreviewSpec::new(name("shop"), "pr-1", Span::secs(9)).ok(),
             apply: stack.clone(),
             volumes: vec![record.clone()],
@@ -266,6 +267,7 @@ fn commands() -> Vec<Command> {
             change: crate::command::RepoChange::Resume,
         }
         .into(),
+        crate::command::ImageChange::RecordCheck(Default::default()).into_command(&name("shop")),
         Command::StopTask(crate::command::StopTask { replica: name("shop.web.run.1") }),
         Command::RecordVolumes(RecordVolumes {
             node: NodeId(3),
@@ -446,10 +448,11 @@ fn commands() -> Vec<Command> {
             Command::SetTraefikConfig(_) => 67,
             Command::UpdateEdge(_) => 68,
             Command::UpdateRepo(_) => 69,
+            Command::UpdateImages(_) => 70,
             Command::Tick(_) => 60,
         })
         .collect();
-    assert_eq!(kinds.len(), 53, "one of each command");
+    assert_eq!(kinds.len(), 54, "one of each command");
     all
 }
 

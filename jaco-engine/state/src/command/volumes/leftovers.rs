@@ -68,7 +68,11 @@ fn delete_copies(tx: &mut Transaction<'_>, deleted: &VolumeRecord) {
 
 /// Keeps a copy that may be all that is left of some data. It must neither expire, nor be updated
 /// from a successor.
-pub(super) fn keep_for_good(tx: &mut Transaction<'_>, mut copy: VolumeCopy, reason: &str) {
+pub(in crate::command) fn keep_for_good(
+    tx: &mut Transaction<'_>,
+    mut copy: VolumeCopy,
+    reason: &str,
+) {
     let has_lineages = tx.view().supports(Feature::DataLineage);
     if has_lineages && copy.role != CopyRole::Standing && copy.expires_at.is_none() {
         return;

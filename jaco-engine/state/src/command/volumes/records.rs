@@ -22,12 +22,17 @@ use super::{
 };
 use crate::{
     command::{
-        ApplyDefinition, Outcome, delete, modes::renew_lease, placing, rejection::Rejection,
-        traefik::record_translation, volumes,
+        ApplyDefinition, Outcome, delete,
+        modes::renew_lease,
+        placing,
+        rejection::Rejection,
+        traefik::record_translation,
+        updates::safety_point::{self, SafetyRequest},
+        volumes,
     },
     state::{
-        InactiveServices, State, StorageCondition, Transaction, VolumeRecord, key_in_revision,
-        list_claims, payload,
+        InactiveServices, RevisionContent, State, StorageCondition, Transaction, VolumeRecord,
+        key_in_revision, list_claims, payload,
         row::{Row, digest, from_json, json, optional, required},
     },
 };
@@ -54,6 +59,8 @@ pub struct ApplyWithVolumes {
     pub translated_with: Option<Digest>,
     /// The stack of a Git repository from which the manifest comes.
     pub source: Option<crate::command::CommitSource>,
+    /// The decision about a safety point.
+    pub safety_point: Option<SafetyRequest>,
 }
 
 /// Records what a node has found out about its volumes.
@@ -112,6 +119,15 @@ impl ApplyWithVolumes {
         for record in &self.volumes {
             check_node(tx.view(), record.volume.node)?;
             tx.put_volume_record(keep_findings(tx.view(), record));
+        }
+        let active = tx.view().active_revision(&self.apply.deployment);
+        // Another apply may have brought the same content since the admission.
+        let is_new =
+            active.is_some_and(|own| RevisionContent::of(own) != self.apply.content(Some(own)));
+        if let Some(request) = self.safety_point
+            && (is_new || request == SafetyRequest::Declined)
+        {
+            safety_point::request(tx, &self.apply.deployment, request)?;
         }
         let outcome = self.apply.apply(tx)?;
         tx.put_inactive_services(&self.apply.deployment, self.inactive.clone());
@@ -453,6 +469,7 @@ impl Row for ApplyWithVolumes {
             inactive: self.inactive.as_ref().map(Row::write),
             preview: self.preview.as_ref().map(json),
             source: self.source.as_ref().map(json),
+            safety_point: self.safety_point.as_ref().map(json),
             translated_with: self.translated_with.map(|digest| digest.0.to_vec()),
         }
     }
@@ -465,6 +482,7 @@ impl Row for ApplyWithVolumes {
             inactive: optional(m.inactive)?,
             preview: m.preview.map(|spec| from_json("preview", &spec)).transpose()?,
             source: m.source.map(|source| from_json("source", &source)).transpose()?,
+            safety_point: m.safety_point.map(|own| from_json("safety_point", &own)).transpose()?,
             translated_with: m
                 .translated_with
                 .map(|bytes| digest("translated_with", &bytes))

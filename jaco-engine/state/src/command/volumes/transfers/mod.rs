@@ -18,8 +18,9 @@ use jaco_model::{
 };
 use serde::{Deserialize, Serialize};
 
+pub(in crate::command) use self::switch::remove_run;
 use crate::{
-    command::{Outcome, rejection::Rejection},
+    command::{Outcome, rejection::Rejection, updates},
     state::{State, Transaction, payload},
 };
 
@@ -48,6 +49,8 @@ pub struct AdvanceTransfer {
 pub enum TransferEvent {
     /// Leaves the queue.
     Begin,
+    /// The copy for a safety point lacks only its last pass. Since 0.1.3.
+    Primed,
     /// Stops the services.
     Stop,
     /// Starts the source's services again.
@@ -180,7 +183,11 @@ fn reject(message: String) -> Rejection {
     Rejection::new(ErrorCode::TransferFailed, message)
 }
 
-fn fail(tx: &mut Transaction<'_>, mut transfer: VolumeTransfer, reason: &str) {
+pub(in crate::command) fn fail(
+    tx: &mut Transaction<'_>,
+    mut transfer: VolumeTransfer,
+    reason: &str,
+) {
     transfer.reason = Some(reason.to_owned());
     copies::abandon(tx, &transfer);
     backups::record_failure(tx, &transfer);
@@ -210,8 +217,10 @@ fn enter(tx: &mut Transaction<'_>, mut transfer: VolumeTransfer, phase: Transfer
         audit(tx, &transfer, "switched");
     }
     if transfer.has_ended() {
-        // The row of a standing copy has the result.
-        if transfer.kind == TransferKind::Copy {
+        updates::follow_transfer(tx, &transfer);
+
+        // The row of a standing copy or a safety point has the result.
+        if matches!(transfer.kind, TransferKind::Copy | TransferKind::SafetyPoint) {
             tx.remove_transfer(&transfer.id);
             return;
         }

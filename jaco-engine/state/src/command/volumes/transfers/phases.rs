@@ -5,7 +5,10 @@
 use jaco_model::model::{Span, TransferKind, TransferPhase, VolumeRef, VolumeTransfer};
 
 use super::{TransferEvent, backups, copies, recovery, switch};
-use crate::{command::rejection::Rejection, state::Transaction};
+use crate::{
+    command::{rejection::Rejection, updates::safety_point},
+    state::Transaction,
+};
 
 /// Applies the effects of an event, and returns the next phase.
 pub(super) fn apply_event(
@@ -21,6 +24,10 @@ pub(super) fn apply_event(
     match (transfer.phase, event) {
         (Queued, Event::Begin) if tx.view().find_earlier_transfer(transfer).is_none() => {
             begin(tx, transfer)
+        }
+        (Copying, Event::Primed) => {
+            safety_point::record_primed(tx, transfer);
+            Ok(Copying)
         }
         (Copying, Event::Stop) => stop_for_last_pass(tx, transfer),
         (Stopped, Event::Resume) => Ok(Copying),

@@ -103,7 +103,7 @@ pub(super) fn stop_replicas(
     switch::check_obstacle(tx.view(), transfer)?;
 
     for replica in tx.view().interrupted_replicas(transfer) {
-        switch::remove_run(tx, &replica)?;
+        switch::remove_run(tx, &replica, "its data was replaced")?;
     }
     switch::stop_replicas(tx, transfer)
 }

@@ -278,7 +278,11 @@ fn forget_ended_runs(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) -> Res
 }
 
 /// Removes a replica if it is an open run or a task.
-pub(super) fn remove_run(tx: &mut Transaction<'_>, replica: &Replica) -> Result<(), Rejection> {
+pub(in crate::command) fn remove_run(
+    tx: &mut Transaction<'_>,
+    replica: &Replica,
+    reason: &str,
+) -> Result<(), Rejection> {
     let Some(tick) = replica.tick else { return Ok(()) };
     let id = &replica.id;
     let state = tx.view().clone();
@@ -288,7 +292,7 @@ pub(super) fn remove_run(tx: &mut Transaction<'_>, replica: &Replica) -> Result<
         && replica.intent == Intent::Run
         && state.deployment(&id.deployment).is_some_and(|row| state.is_kept_run(row, replica))
     {
-        return cron::give_up(tx, &id.deployment, &id.service, tick, "its data was replaced");
+        return cron::give_up(tx, &id.deployment, &id.service, tick, reason);
     }
     placing::remove(tx, replica);
     Ok(())

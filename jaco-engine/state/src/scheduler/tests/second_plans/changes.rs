@@ -273,10 +273,12 @@ fn service_of_replica<'a>(batch: &'a Reconcile, action: &'a Action) -> Option<&'
         | Action::Remove { replica }
         | Action::Evict { replica, .. }
         | Action::Move { replica, .. } => Some(&replica.service),
-        Action::EndRollout(_) => batch.actions.iter().rev().find_map(|action| match action {
-            Action::CountFailure { service, .. } => Some(service),
-            _ => None,
-        }),
+        Action::SafetyPoint(_) | Action::EndRollout(_) => {
+            batch.actions.iter().rev().find_map(|action| match action {
+                Action::CountFailure { service, .. } => Some(service),
+                _ => None,
+            })
+        }
     }
 }
 
