@@ -7,7 +7,7 @@ use jaco_model::model::{
     Replica, ReplicaState, RevisionOrigin, RolloutPhase, RolloutStatus, ServiceName, ServiceStatus,
 };
 
-use super::{cron, listeners, replica::shown_state};
+use super::{cron, listeners, replica::shown_state, updates::describe_activity};
 use crate::{
     scheduler::{self, MAX_PULL_FAILURES, find_misplacement, may_replace_outdated, stays_on_node},
     state::{State, StoredService, UndoneUpdate},
@@ -49,7 +49,7 @@ pub(super) fn status(state: &State, row: &Deployment) -> DeploymentStatus {
             from: r.from,
             to: r.to,
             phase: r.phase.clone(),
-            reason: r.reason.clone(),
+            reason: r.reason.clone().or_else(|| describe_activity(state, &row.name)),
         }),
         routes: revision
             .iter()
@@ -62,7 +62,7 @@ pub(super) fn status(state: &State, row: &Deployment) -> DeploymentStatus {
 }
 
 /// Returns whether a rollout is running.
-pub(super) fn is_rolling_out(row: &Deployment) -> bool {
+pub(crate) fn is_rolling_out(row: &Deployment) -> bool {
     row.rollout
         .as_ref()
         .is_some_and(|r| matches!(r.phase, RolloutPhase::Rolling | RolloutPhase::RollingBack))
@@ -96,6 +96,9 @@ fn overall(
             return (DeploymentState::Stopped, Some(reason));
         }
         DeploymentPhase::Running => {}
+    }
+    if let Some(activity) = describe_activity(state, &row.name) {
+        return (DeploymentState::Updating, Some(activity));
     }
     let worst = [
         DeploymentState::Failed,
@@ -230,7 +233,9 @@ fn service_state(
     }
     if is_rolling_out(row) && wanted.iter().filter(outdated).count() > 0 {
         let awaited = troubled.first().or_else(|| wanted.iter().find(|r| state.is_awaited_job(r)));
-        return (DeploymentState::Updating, unplaced.or_else(|| reason(awaited)));
+        let why =
+            unplaced.or_else(|| reason(awaited)).or_else(|| describe_activity(state, &row.name));
+        return (DeploymentState::Updating, why);
     }
     // A replica that ran before, or was given up, makes the service degraded. One that never ran is
     // still starting.

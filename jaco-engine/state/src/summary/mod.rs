@@ -23,11 +23,13 @@ mod serving;
 mod serving_tests;
 #[cfg(test)]
 mod tests;
+pub mod updates;
 
 use jaco_model::model::{Deployment, DeploymentName, DeploymentStatus, Replica, ReplicaStatus};
 
 pub use certificates::{certificate, certificates};
 pub use cron::last_run_failures;
+pub(crate) use deployment::is_rolling_out;
 pub use explain::explain;
 pub use former::missing_replica;
 pub use network::networks;

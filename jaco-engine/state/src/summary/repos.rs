@@ -120,7 +120,7 @@ pub(crate) fn judge_rollout(
         let is_ending =
             row.rollout.as_ref().is_some_and(|own| own.phase == RolloutPhase::RollingBack);
         let verdict = if is_ending { "being rolled back" } else { "rolled back" };
-        return match (base.origin, state.find_undone_update(row)) {
+        return match (base.manifest_origin().1, state.find_undone_update(row)) {
             (_, Some(undone)) => Err(format!("{verdict}: {}", undone.reason)),
             (RevisionOrigin::AutoRollback(_), None) => Err(verdict.to_owned()),
             _ => Ok(false),

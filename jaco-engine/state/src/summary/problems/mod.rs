@@ -19,6 +19,7 @@ mod services;
 #[cfg(test)]
 mod tests;
 mod tracker;
+mod updates;
 mod volumes;
 
 use std::{cmp::Reverse, collections::BTreeSet, time::Duration};

@@ -8,10 +8,11 @@ use std::{collections::BTreeSet, time::Duration};
 use jaco_model::model::{
     ClusterProblem, DeploymentName, DeploymentPhase, DeploymentState, Intent, Mode, Node,
     NodeCondition, ProblemKind, ProblemSubject, RolloutPhase, ServiceName, StackState, Timestamp,
+    UpdatePolicy,
 };
 
 use super::Symptom;
-use crate::{state::State, summary};
+use crate::{state::State, summary, updates::EffectiveRules};
 
 /// What is known about the subject of an open problem that has no symptom.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +50,7 @@ pub(super) fn assess_subject(state: &State, subject: &ProblemSubject) -> Subject
         | Subject::Ports(deployment)
         | Subject::Maintenance(deployment)
         | Subject::LabelRoutes(deployment)
+        | Subject::Images(deployment)
         | Subject::StoredSettings(deployment)
             if !is_running(deployment) =>
         {
@@ -60,6 +62,15 @@ pub(super) fn assess_subject(state: &State, subject: &ProblemSubject) -> Subject
             SubjectHealth::unless_pending(
                 rollout.is_some_and(|own| own.phase == RolloutPhase::Rolling),
             )
+        }
+        Subject::Images(name) => {
+            // A changed service has not been checked yet.
+            let mut findings = state.updates(name).findings.iter();
+            let is_pending = findings.any(|(service, own)| {
+                own.candidate.is_some() && state.image_finding(name, service).is_none()
+            });
+            let is_checked = EffectiveRules::new(state, name).policy != UpdatePolicy::Off;
+            SubjectHealth::unless_pending(is_pending && is_checked)
         }
         Subject::Route { .. } | Subject::Port { .. } => {
             match state.list_served_entrances().get(subject) {

@@ -6,7 +6,7 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         Intent, Mode, OperatorAction, ProblemKind, ProblemSubject, Remedy, Replica, RevisionOrigin,
-        Rollout, RolloutPhase, ServiceName, Timestamp,
+        Rollout, RolloutPhase, ServiceName, Timestamp, units,
     },
 };
 
@@ -16,7 +16,7 @@ use crate::state::{StoredService, UndoneUpdate, list_weakened_addresses, was_rol
 /// The time for which a rollout that was rolled back stays a problem.
 const ROLLBACK_NOTICE: Duration = Duration::from_hours(24);
 /// The time after a rollout within which a new problem is put down to it.
-const SUSPICION_TIME: Duration = Duration::from_mins(10);
+pub(super) const SUSPICION_TIME: Duration = Duration::from_mins(10);
 
 fn has_failed(rollout: &Rollout) -> bool {
     matches!(rollout.phase, RolloutPhase::Paused | RolloutPhase::Failed)
@@ -66,7 +66,13 @@ impl DeploymentCheck<'_> {
             None if is_old => return None,
             None => self.describe_failure(revision, "was rolled back", &reason, began),
         };
-        let effect = "ends this, once your files are corrected or reverted";
+        let undone = self.state.stored_revision(&self.row.name, revision);
+        let effect = match undone.and_then(|own| own.update.as_ref()) {
+            // An apply would install the same images, but without a safety point.
+            Some(update) if update.is_abandoned => return Some(symptom),
+            Some(_) => "ends this, and keeps the data as it is",
+            None => "ends this, once your files are corrected or reverted",
+        };
         Some(symptom.with_remedies(self.suggest_apply(effect)))
     }
 
@@ -120,13 +126,26 @@ impl DeploymentCheck<'_> {
         let subject = ProblemSubject::Rollout(name.clone());
         let mut title = format!("Revision {revision} of {name} {verdict}");
         let stored = self.state.stored_revision(name, revision);
-        if let Some(commit) = stored.and_then(|own| own.commit.as_ref()) {
+        let update = stored.and_then(|own| own.update.as_ref());
+        let mut remedies = Vec::from_iter(self.suggest_data_rollback());
+        if let Some(update) = update {
+            title =
+                format!("The update of {name} ({}) has failed", units::join(update.builds.keys()));
+            if update.is_abandoned {
+                let only =
+                    update.builds.keys().find(|own| self.state.is_excepted_from_updates(name, own));
+                remedies.push(
+                    self.suggest_update(only.cloned(), "tries again, once the cause is corrected"),
+                );
+            }
+        } else if let Some(commit) = stored.and_then(|own| own.commit.as_ref()) {
             title.push_str(&format!(": {commit}"));
         }
         // The code of an error is for scripts.
         let cause = reason.replace(&format!("{}: ", ErrorCode::ContainerExited), "");
         let logs = OperatorAction::ShowLogs { deployment: name.clone(), service: None };
         Symptom::new(ProblemKind::RolloutFailed, subject, title, since)
+            .with_remedies(remedies)
             .with_advice(cause, logs)
             .with_output(self.find_replica_with_output(revision))
             .affecting([name])
@@ -171,13 +190,22 @@ impl DeploymentCheck<'_> {
         service: Option<&ServiceName>,
         since: Timestamp,
     ) -> Option<Remedy> {
-        let rollout = &self.recall_update()?;
+        let Some(rollout) = &self.recall_update() else { return self.blame_stopped_update(since) };
         let end = rollout.ended_at.unwrap_or(self.now).after(SUSPICION_TIME);
         let is_changed = |name| self.list_changed(rollout).any(|(changed, _)| changed == name);
         if !(rollout.started_at..end).contains(&since) || !service.is_none_or(is_changed) {
             return None;
         }
-        self.suggest_rollback(rollout)
+        self.suggest_rollback(rollout).or_else(|| self.suggest_data_rollback())
+    }
+
+    /// Advises to restore a recent safety point after a stop, which has erased the rollout. An
+    /// operator who sees an update go wrong may well stop it first.
+    fn blame_stopped_update(&self, since: Timestamp) -> Option<Remedy> {
+        let point = self.state.find_safety_point(&self.row.name, None)?;
+        let applied = self.state.stored_revision(&self.row.name, point.guarded)?;
+        let is_recent = (applied.at..applied.at.after(ROLLBACK_NOTICE)).contains(&since);
+        self.suggest_data_rollback().filter(|_| is_recent)
     }
 
     /// Advises to restore the revision before an update, unless that may not be able to read the

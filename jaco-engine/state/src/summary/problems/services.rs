@@ -48,7 +48,8 @@ pub(super) fn check_deployments(state: &State, now: Timestamp) -> Vec<Symptom> {
         let status = summary::deployment::status(state, row);
         let services = check.check_services(&status);
 
-        found.extend(check.check_rollout());
+        let first = found.len();
+        found.extend(check.check_data_rollback().or_else(|| check.check_rollout()));
         for (subject, entrance) in entrances.iter().filter(|(_, own)| *own.deployment == row.name) {
             found.extend(check.check_entrance(subject, entrance, &services));
         }
@@ -58,6 +59,8 @@ pub(super) fn check_deployments(state: &State, now: Timestamp) -> Vec<Symptom> {
         found.extend(check.check_stored_settings());
         found.extend(status.services.iter().filter_map(|service| check.check_schedule(service)));
         found.extend(services.into_values());
+        found.extend(check.check_images());
+        check.attribute_to_update(&mut found[first..]);
     }
 
     for (subject, entrance) in entrances.iter().filter(|(_, own)| own.auth.is_some()) {
