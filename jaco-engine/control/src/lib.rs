@@ -8,6 +8,7 @@ pub mod control;
 pub mod mount_table;
 pub mod repos;
 pub mod rpc;
+pub mod updates;
 
 use jaco_durable as durable;
 #[cfg(test)]

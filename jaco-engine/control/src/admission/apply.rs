@@ -26,7 +26,9 @@ use super::{
     volumes::{StorageChoice, without_kept_paths},
 };
 use crate::{
-    command::{ApplyDefinition, ApplyWithVolumes, Command, Outcome, bind_to_volumes},
+    command::{
+        ApplyDefinition, ApplyWithVolumes, Command, Outcome, SafetyRequest, bind_to_volumes,
+    },
     seal::{self, Keyring},
     state::{InactiveServices, State, VolumeRecord},
 };
@@ -52,6 +54,7 @@ pub struct AdmittedManifest {
     translated_with: Option<Digest>,
     /// The commit from which it comes.
     commit: Option<CommitApply>,
+    pub(super) safety_point: Option<SafetyRequest>,
 }
 
 impl AdmittedManifest {
@@ -68,6 +71,7 @@ impl AdmittedManifest {
                 preview: self.preview,
                 translated_with: self.translated_with,
                 source: self.commit.map(|commit| commit.source),
+                safety_point: self.safety_point,
             })),
             None => Command::from(self.command),
         }
@@ -321,6 +325,7 @@ impl<'a> RequestedManifest<'a> {
             preview: self.storage.preview.clone().map(|preview| preview.spec),
             translated_with: records_translation.then_some(self.traefik_digest),
             commit: facts.commit.clone(),
+            safety_point: None,
         })
     }
 }

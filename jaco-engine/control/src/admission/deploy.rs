@@ -19,7 +19,7 @@ use crate::{
         SetStopped, can_remove_left_volumes, has_left_volumes,
     },
     seal::{self, Keyring},
-    state::{State, StoredRevision},
+    state::{State, StoredRevision, StoredService},
 };
 
 /// Maximum number of replicas of one service.
@@ -158,19 +158,9 @@ pub fn open_definition(
     deployment: &DeploymentName,
     revision: &StoredRevision,
 ) -> Result<DeploymentDefinition, ApiError> {
-    let broken = |service: &ServiceName, why: String| {
-        ApiError::new(ErrorCode::Internal, format!("the document of service {service} {why}"))
-    };
     let mut services = BTreeMap::new();
     for (name, planned) in &revision.services {
-        let sealed = state
-            .document(&planned.container)
-            .ok_or_else(|| broken(name, "is missing".to_owned()))?;
-        let plain = keyring
-            .open(seal::CONTAINER, sealed)
-            .map_err(|e| broken(name, format!("cannot be opened: {e}")))?;
-        let mut container = ContainerSpec::from_canonical(&plain)
-            .map_err(|e| broken(name, format!("cannot be read: {e}")))?;
+        let mut container = open_container(state, keyring, name, planned)?;
         container.labels.extend(dumps::open_dumps(keyring, &planned.schedule)?);
         services.insert(name.clone(), (planned.schedule.clone(), container));
     }
@@ -187,8 +177,26 @@ pub fn open_definition(
     Ok(document)
 }
 
+/// Decrypts the container document of a service.
+pub(super) fn open_container(
+    state: &State,
+    keyring: &Keyring,
+    service: &ServiceName,
+    planned: &StoredService,
+) -> Result<ContainerSpec, ApiError> {
+    let broken = |why: String| {
+        ApiError::new(ErrorCode::Internal, format!("the document of service {service} {why}"))
+    };
+    let sealed =
+        state.document(&planned.container).ok_or_else(|| broken("is missing".to_owned()))?;
+    let plain = keyring
+        .open(seal::CONTAINER, sealed)
+        .map_err(|e| broken(format!("cannot be opened: {e}")))?;
+    ContainerSpec::from_canonical(&plain).map_err(|e| broken(format!("cannot be read: {e}")))
+}
+
 /// Checks that the caller may change a deployment and that it is not being deleted.
-fn check_changeable(
+pub(super) fn check_changeable(
     state: &State,
     who: &Principal,
     deployment: &DeploymentName,
@@ -210,11 +218,11 @@ fn find_deployment<'a>(
     state.deployment(deployment).map(|d| &**d).ok_or_else(|| missing_deployment(deployment))
 }
 
-fn missing_deployment(deployment: &DeploymentName) -> ApiError {
+pub(super) fn missing_deployment(deployment: &DeploymentName) -> ApiError {
     ApiError::new(ErrorCode::DeploymentNotFound, format!("there is no deployment {deployment}"))
 }
 
-fn find_service(
+pub(super) fn find_service(
     state: &State,
     deployment: &DeploymentName,
     name: &str,

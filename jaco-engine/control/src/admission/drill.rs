@@ -133,6 +133,7 @@ impl DrillCopy {
             inactive: None,
             translated_with: None,
             source: None,
+            safety_point: None,
             preview: Some(self.spec),
         }))
     }

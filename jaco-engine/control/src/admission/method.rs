@@ -51,6 +51,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         // The role depends on the action: the handler checks the request.
         | ("jaco.v1.Troubleshooting", "DryRun")
         | ("jaco.v1.Routes", "Inspect")
+        | ("jaco.v1.Updates", "List")
         | ("jaco.v1.Repos", "List" | "ReadBuildLog")
         | ("jaco.v1.BackupSchedule" | "jaco.v1.Edge", "Status")
         | ("jaco.v1.Token", "List") => of(Need::Operator(Role::Viewer)),
@@ -67,6 +68,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.DeploymentModes", "SetMaintenance" | "ReservePreview")
         | ("jaco.v1.Troubleshooting", "Silence")
         | ("jaco.v1.Repos", "Sync")
+        | ("jaco.v1.Updates", "Start" | "RollBack")
         | ("jaco.v1.Tasks", "Create" | "Stop")
         | ("jaco.v1.Exec", "Run" | "Path" | "CopyOut" | "CopyIn" | "Forward") => {
             of(Need::Operator(Role::Deployer))

@@ -35,6 +35,7 @@ mod tasks;
 pub(crate) mod tests;
 mod token;
 mod traefik;
+pub(crate) mod updates;
 mod visible;
 mod volumes;
 
@@ -52,6 +53,7 @@ pub(crate) use gate::{list_exceptions, permit_command, permit_reapply};
 pub(crate) use guards::warn_about_restored_routes;
 pub use images::builds::names_one_build;
 pub(crate) use images::builds::{NodeBuild, unpin};
+pub(crate) use images::platforms::add_fallback_platforms;
 pub(crate) use images::ports::{ImagePorts, RouteImage, TcpPorts, hide_unknown_ports};
 pub(crate) use images::registries::permit_login;
 pub use images::registries::{delete_login, set_login};

@@ -18,14 +18,15 @@ use crate::state::{
 /// Number of versions whose images stay on the nodes.
 const KEPT_VERSIONS: usize = 3;
 
-/// Returns the revisions whose images stay on the nodes, newest first: those that a rollout needs, the last three, and
+/// Returns the revisions whose images stay on the nodes, newest first: those that a rollout or a safety point needs, the last three, and
 /// the last three that ran with different images. `image` returns that of a service with its digest, if it has one.
 pub fn revisions_with_images<'a>(
     state: &'a State,
     deployment: &Deployment,
     image: impl Fn(&StoredService) -> String,
 ) -> Vec<&'a Arc<StoredRevision>> {
-    let needed = needed_revisions(deployment);
+    let mut needed = needed_revisions(deployment);
+    needed.extend(state.list_saved_revisions(&deployment.name));
     let mut versions: Vec<BTreeSet<String>> = Vec::new();
     let mut kept = Vec::new();
     for (age, revision) in state.stored_revisions(&deployment.name).rev().enumerate() {

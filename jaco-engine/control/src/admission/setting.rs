@@ -4,14 +4,15 @@ use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
         AccessSettings, BackupSettings, BackupTarget, EdgeSettings, Feature, FileId, FileKind,
-        InvalidSetting, MonitoringSettings, Principal, Role, check_expression,
+        InvalidSetting, MonitoringSettings, Principal, Role, UpdateSettings, check_expression,
+        check_timezone,
     },
 };
 
 use super::{OUTDATED_NODES_HINT, permit_role, permit_unlimited};
 use crate::{
     command::{Command, SetSetting},
-    state::State,
+    state::{ServiceInForce, State},
 };
 
 /// The settings that lead neither to secrets nor to hosts. All others require an administrator
@@ -84,6 +85,13 @@ pub fn set(
     } else if MonitoringSettings::KEYS.contains(&key.as_str()) {
         require(Feature::ProblemRecords)?;
         state.monitoring().settings.with(&key, &value).map_err(invalid)?;
+    } else if UpdateSettings::KEYS.contains(&key.as_str()) {
+        require(Feature::Updates)?;
+        check_update_settings(
+            state,
+            &key,
+            &state.update_settings().with(&key, &value).map_err(invalid)?,
+        )?;
     } else if EdgeSettings::KEYS.contains(&key.as_str()) {
         require(Feature::Edge)?;
         state.edge().settings.with(&key, &value).map_err(invalid)?;
@@ -91,6 +99,30 @@ pub fn set(
         state.settings().with(&key, &value).map_err(invalid)?;
     }
     Ok(Command::SetSetting(SetSetting { key, value }))
+}
+
+/// Checks what the state machine leaves out. A mistyped exception would leave its service unprotected.
+fn check_update_settings(state: &State, key: &str, next: &UpdateSettings) -> Result<(), ApiError> {
+    let refuse = |message: String| ApiError::new(ErrorCode::ValidationFailed, message);
+    for name in
+        next.exceptions.iter().filter(|own| !state.update_settings().exceptions.contains(own))
+    {
+        let is_named = |(deployment, service, _): ServiceInForce<'_>| {
+            name == deployment.as_str() || *name == format!("{deployment}/{service}")
+        };
+        if !state.services_in_force().any(is_named) {
+            return Err(refuse(format!("there is no deployment or service {name}")));
+        }
+    }
+
+    let (value, problem) = match (key, &next.schedule) {
+        ("updates", Some(schedule)) => (schedule, check_expression(schedule).err()),
+        ("updates_timezone", _) => (&next.timezone, check_timezone(&next.timezone).err()),
+        _ => return Ok(()),
+    };
+    let Some(problem) = problem else { return Ok(()) };
+    let hint = problem.hint.as_deref().unwrap_or("for example 0 4 * * sun");
+    Err(refuse(format!("{value:?} {problem}")).with("hint", hint))
 }
 
 /// Checks that the secret exists when its name is set.

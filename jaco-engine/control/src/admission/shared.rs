@@ -5,7 +5,7 @@ use jaco_api::{
     manifest::Diagnostic,
     model::{
         AnonymousPolicies, DeploymentDefinition, FailoverPolicy, Feature, NetworkName,
-        PasswordScheme, ServiceDefinition,
+        PasswordScheme, ServiceDefinition, UpdateRules,
     },
 };
 
@@ -94,7 +94,10 @@ pub(super) fn refuse_unknown_to_members(
         || schedules().any(|schedule| schedule.ignores_requests);
     let mut backups = policies().filter_map(|policy| policy.backup.as_ref());
     let has_time_zone = backups.any(|backup| backup.timezone.is_some());
+    let has_updates = policies().any(|policy| policy.skips_safety_points)
+        || schedules().any(|schedule| schedule.updates != UpdateRules::default());
     let needs = [
+        (has_updates, Feature::Updates, "`updates` or `safety_point`"),
         (has_time_zone, Feature::BackupTimeZones, "`timezone` for backups"),
         (has_checks, Feature::RequestChecks, "`check` or `watch_requests`"),
         (has_extras, Feature::ExtendedIngress, "all options of these routes"),

@@ -21,21 +21,7 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
 impl NodeRepos {
     /// Follows the repositories whenever this node is the leader, until raft stops.
     pub fn run(self: Arc<Self>) -> BoxFuture<'static, ()> {
-        Box::pin(async move {
-            let mut status = self.membership.raft.status();
-            while status.wait_for(|status| status.is_leader).await.is_ok() {
-                tokio::select! {
-                    biased;
-                    deposed = status.wait_for(|status| !status.is_leader) => {
-                        // If raft has stopped, its last status names this node as leader for good.
-                        if deposed.is_err() {
-                            return;
-                        }
-                    }
-                    () = self.follow_all() => return,
-                }
-            }
-        })
+        Box::pin(async move { self.membership.run_while_leading(|| self.follow_all()).await })
     }
 
     /// Returns when the state machine has stopped.

@@ -19,7 +19,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use jaco_api::{
     error::ApiError,
-    model::{Actor, Principal, RepoName},
+    model::{Principal, RepoName},
 };
 use jaco_client::Client;
 use jaco_git::RepoTools;
@@ -69,9 +69,8 @@ impl NodeRepos {
     }
 
     async fn submit(&self, name: &RepoName, change: RepoChange) -> Result<(), ApiError> {
-        let actor = Actor::system(Some(self.membership.name.clone()));
         let command = UpdateRepo { name: name.clone(), change }.into();
-        Box::pin(self.membership.submitter.submit(actor, None, command)).await?;
+        self.membership.submit_as_system(command).await?;
         Ok(())
     }
 }

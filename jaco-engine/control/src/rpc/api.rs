@@ -82,10 +82,41 @@ impl Membership {
         self.submitter.submit(self.actor(who), request_id, command).boxed().await
     }
 
+    /// Runs a task whenever this node is the leader, until raft stops or the task returns.
+    pub(crate) async fn run_while_leading<F: Future<Output = ()>>(&self, task: impl Fn() -> F) {
+        let mut status = self.raft.status();
+        while status.wait_for(|status| status.is_leader).await.is_ok() {
+            tokio::select! {
+                biased;
+                deposed = status.wait_for(|status| !status.is_leader) => {
+                    // If raft has stopped, its last status names this node as leader for good.
+                    if deposed.is_err() {
+                        return;
+                    }
+                }
+                () = task() => return,
+            }
+        }
+    }
+
+    /// Proposes a command on behalf of the cluster.
+    pub(crate) async fn submit_as_system(&self, command: Command) -> Result<Outcome, ApiError> {
+        self.submitter.submit(Actor::system(Some(self.name.clone())), None, command).boxed().await
+    }
+
+    /// Returns the outcome of a request that a caller repeats.
+    pub(crate) fn recall(
+        &self,
+        who: &Principal,
+        request_id: &str,
+    ) -> Result<Option<Outcome>, ApiError> {
+        let request_id = scope_request_id(who, request_id)?;
+        Ok(request_id.and_then(|id| self.state.newest().remembered(&id).cloned()))
+    }
+
     /// Returns whether a caller repeats a request that has been applied.
     pub(crate) fn has_applied(&self, who: &Principal, request_id: &str) -> Result<bool, ApiError> {
-        let request_id = scope_request_id(who, request_id)?;
-        Ok(request_id.is_some_and(|id| self.state.newest().remembered(&id).is_some()))
+        Ok(self.recall(who, request_id)?.is_some())
     }
 
     /// Fails as [`Self::submit`] would fail now, and changes nothing.

@@ -27,6 +27,7 @@ mod routes;
 mod status;
 mod tasks;
 mod transport;
+mod updates;
 mod upgrades;
 mod volumes;
 

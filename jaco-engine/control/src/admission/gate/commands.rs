@@ -13,7 +13,7 @@ use crate::{
     admission::{
         StorageFacts, covers, open_definition, permit_change, token, volumes::without_own_paths,
     },
-    command::{AdoptVolumes, Command, ScaleDeployment, SetFile},
+    command::{AdoptVolumes, Command, ImageChange, ScaleDeployment, SetFile},
     seal::Keyring,
     state::State,
 };
@@ -49,6 +49,12 @@ pub(crate) fn permit_command(
             stored(&scale.deployment, None, Effect::Grow(&list_growing(state, scale)))
         }
         Command::RestartDeployment(restart) => stored(&restart.deployment, None, Effect::Renew),
+        Command::UpdateImages(update) => match &update.change {
+            ImageChange::Start { revision, .. } | ImageChange::RollBack { revision, .. } => {
+                stored(&update.deployment, Some(*revision), Effect::Activate)
+            }
+            ImageChange::RecordCheck(_) | ImageChange::CloseWindow { .. } => Ok(()),
+        },
         Command::SetFile(file) => refuse_excluded_users(state, file),
         Command::AdoptVolumes(adoption) => permit_adoption(state, who, adoption),
         Command::IssueToken(issue) => token::permit_ending(state, who, &issue.token.identity),

@@ -171,6 +171,7 @@ fn list_in_schedule(schedule: &ServiceDefinition) -> impl Iterator<Item = Resour
         sealed_dumps: _,
         anonymous_policies: _,
         ignores_requests: _,
+        updates: _,
         pages: _,
         image_platforms: _,
         nodes_with_path: _,

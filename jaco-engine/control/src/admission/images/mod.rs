@@ -4,7 +4,7 @@
 //! only images that belong to them by their names, so that it replaces no image of the others.
 
 pub(super) mod builds;
-mod platforms;
+pub(super) mod platforms;
 pub(super) mod ports;
 pub(super) mod registries;
 pub(super) mod tags;

@@ -5,10 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::builds::has_content_tag;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Feature, Node, PullPolicy},
+    model::{Feature, Node, PullPolicy, runs_on},
 };
 
 use crate::{admission::AdmittedManifest, state::State};
+
+/// Adds the platforms on which engines fall back to a listed 32-bit image.
+pub(crate) fn add_fallback_platforms(listed: &mut BTreeSet<String>) {
+    for (narrow, wide) in [("linux/386", "linux/amd64"), ("linux/arm", "linux/arm64")] {
+        if listed.iter().any(|own| !own.is_empty() && runs_on(narrow, own)) {
+            listed.insert(wide.to_owned());
+        }
+    }
+}
 
 impl AdmittedManifest {
     /// Returns the images that `jaco apply --build` has sent.

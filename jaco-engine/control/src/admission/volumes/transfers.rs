@@ -206,7 +206,11 @@ impl<'a> TransferPlanner<'a> {
 
     /// Refuses to replace a directory of a host with a volume if a container would keep using the
     /// directory.
-    pub(super) fn check_path(&self, volume: &VolumeRef, node: &NodeName) -> Result<(), ApiError> {
+    pub(in crate::admission) fn check_path(
+        &self,
+        volume: &VolumeRef,
+        node: &NodeName,
+    ) -> Result<(), ApiError> {
         let record = self.state.live_volume(&volume.name, node);
         let Some(own) = record.filter(|record| record.location().starts_with('/')) else {
             return Ok(());

@@ -79,7 +79,11 @@ fn warn_about_downgrades(state: &State, deployment: &DeploymentName, to: u64) ->
                      but {} keeps what the newer one wrote",
                     describe_volumes(state, written.into_iter().chain(anonymous))?
                 ),
-                "if the newer version has converted the data, restore a dump too",
+                if state.find_safety_point(deployment, Some(to)).is_some() {
+                    "if the newer version has converted the data, repeat this with `--with-data`"
+                } else {
+                    "if the newer version has converted the data, restore a dump too"
+                },
             ),
         };
         Some(Diagnostic::of_data(message, Some(hint.to_owned())))

@@ -175,6 +175,7 @@ async fn try_apply(
     }
     admitted.set_route_ports(&state, &known.ports, message.dry_run)?;
 
+    admitted.choose_safety_point(&state, &membership.keyring, message.safety_point)?;
     let deployment = admitted.document.deployment.clone();
     let (after, _) = admitted.simulate(&state, api.clock.now());
     admitted
@@ -294,13 +295,14 @@ async fn pin_images(
     if tagged.is_empty() && !admitted.is_unattended() {
         return (state, TagMeanings::new());
     }
-    let tags = match resolved {
+    let mut tags = match resolved {
         Some(tags) => tags,
         None => images::resolve_tags(api, membership, who, tagged).await,
     };
     // The registries may have taken seconds to answer. Another apply may have put newer digests in
     // force meanwhile.
     let state = membership.state.newest();
+    admitted.skip_rejected_builds(&state, keyring, &mut tags);
     admitted.pin_images(&state, keyring, in_force(&state).as_ref(), &tags);
     (state, tags)
 }

@@ -239,7 +239,7 @@ fn name(text: &str) -> Result<DeploymentName, ApiError> {
     parse("deployment", text).map_err(ApiError::from)
 }
 
-fn missing(deployment: &DeploymentName) -> ApiError {
+pub(super) fn missing(deployment: &DeploymentName) -> ApiError {
     ApiError::new(ErrorCode::DeploymentNotFound, format!("there is no deployment {deployment}"))
 }
 
@@ -265,7 +265,7 @@ pub(super) fn revision(outcome: &Outcome) -> Result<(u64, bool), ApiError> {
     }
 }
 
-fn unexpected(outcome: &Outcome) -> ApiError {
+pub(super) fn unexpected(outcome: &Outcome) -> ApiError {
     let kind = match outcome {
         Outcome::Done => "done",
         Outcome::Revision { .. } => "revision",
@@ -286,7 +286,10 @@ fn summarize(revision: &StoredRevision, in_force: bool) -> pb::RevisionSummary {
     let images = revision.services.iter();
     pb::RevisionSummary {
         number: revision.number,
-        origin: revision.origin.to_string(),
+        origin: revision
+            .update
+            .as_ref()
+            .map_or(revision.origin.to_string(), |_| "update".to_owned()),
         actor: Some(revision.actor.clone().into()),
         at: revision.at.0,
         images: images.map(|(name, s)| (name.to_string(), s.schedule.image.clone())).collect(),

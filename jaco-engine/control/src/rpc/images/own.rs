@@ -13,6 +13,8 @@ use jaco_api::{
 };
 use jaco_client::ImageTransfer;
 
+use crate::{rpc::Membership, updates::TagLookup};
+
 /// An image in pieces, with its configuration at the end.
 pub type ImagePieces = BoxStream<'static, Result<Piece, ApiError>>;
 
@@ -61,6 +63,11 @@ pub trait OwnImages: Send + Sync {
     /// # Errors
     /// The words of the registry, or the engine's error. The detail `login` describes with which login it was asked.
     async fn registry_digest(&self, name: &str) -> Result<Option<String>, ApiError>;
+    /// Begins a series of requests to registries, if this node can make any.
+    #[doc(hidden)]
+    fn open_tag_lookup(&self, _membership: &Membership) -> Option<Box<dyn TagLookup>> {
+        None
+    }
     /// Returns the last answer of a registry that must not be asked often. The tag may have moved since.
     fn remembered_digest(&self, name: &str) -> Option<String>;
     /// Returns the platforms of a digest that a registry has returned. Empty if they are unknown.

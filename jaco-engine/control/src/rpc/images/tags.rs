@@ -22,7 +22,9 @@ use super::{
     members::{FoundImage, ImageSearch, ask},
 };
 use crate::{
-    admission::{TagMeaning, TagMeanings, TagUse, TaggedImage, permit_unlimited},
+    admission::{
+        TagMeaning, TagMeanings, TagUse, TaggedImage, add_fallback_platforms, permit_unlimited,
+    },
     rpc::{Api, Membership},
     state::State,
 };
@@ -51,7 +53,8 @@ pub(crate) async fn resolve_tags(
     }
     let nodes: Vec<Arc<Node>> = state.nodes().cloned().collect();
     let shows_logins = permit_unlimited(who).is_ok();
-    let registries = Registries { own, shows_logins, began: Instant::now() };
+    let registries =
+        Registries { own, shows_logins, began: Instant::now(), state: Arc::clone(&state) };
     let pins = state.supports(Feature::PinnedBuilds);
     let meanings = images.iter().map(|(image, tag_use)| {
         let nodes = nodes.clone();
@@ -99,12 +102,7 @@ pub(crate) async fn find_platforms(
         match (meaning, api.images()) {
             (TagMeaning::InRegistry { digest, .. }, Ok(own)) => {
                 let mut listed = own.registry_platforms(digest).await;
-                // Engines fall back to the 32-bit image.
-                for (narrow, wide) in [("linux/386", "linux/amd64"), ("linux/arm", "linux/arm64")] {
-                    if listed.contains(narrow) {
-                        listed.insert(wide.to_owned());
-                    }
-                }
+                add_fallback_platforms(&mut listed);
                 platforms.insert(format!("{}@{digest}", image.name), listed);
             }
             (TagMeaning::Build(build), _) => {
@@ -145,6 +143,7 @@ struct Registries {
     shows_logins: bool,
     /// Time of the first question to a node.
     began: Instant,
+    state: Arc<State>,
 }
 
 impl Registries {
@@ -161,7 +160,8 @@ impl Registries {
         let timeout = if is_doubtful { DOUBTFUL_ANSWER_TIMEOUT } else { ANSWER_TIMEOUT };
         let deadline = self.began + timeout;
         // Another node may have got a newer answer, so an old one must not replace replicas.
-        let remembered = self.own.remembered_digest(name);
+        let remembered =
+            self.own.remembered_digest(name).filter(|own| !self.state.has_tag_left(own));
         let answer = match remembered.filter(|digest| held::is_in_force(found, tag_use, digest)) {
             Some(digest) => Ok(Some(digest)),
             None => self.find_digest(name, deadline).await,

@@ -13,14 +13,18 @@ use jaco_api::{
     },
     pb,
 };
+use jaco_state::updates::UpdateSelection;
 
 use crate::{
-    admission::{self, NodeOption, TransferPlanner, VolumeQuery},
+    admission::{
+        self, NodeOption, TransferPlanner, VolumeQuery,
+        updates::{admit_update, permit_update},
+    },
     command::{Command, StartTransfer, UpdateMode},
     rpc::{
         Api, Membership, deployments, nodes,
         status::outdated,
-        tasks,
+        tasks, updates,
         volumes::{inventories, protection::choose_drilled, transfers::TransferService},
     },
     state::{CommitApproval, State},
@@ -89,7 +93,8 @@ impl<'a> DryRun<'a> {
     fn permit_inspection(&self, action: &OperatorAction) -> Result<(), ApiError> {
         match action {
             OperatorAction::ShowLogs { deployment, .. }
-            | OperatorAction::ShowBuildLog { deployment, .. } => {
+            | OperatorAction::ShowBuildLog { deployment, .. }
+            | OperatorAction::ShowOutdated { deployment } => {
                 admission::permit_read(self.who, deployment)
             }
             OperatorAction::Diagnose { .. } => admission::diagnose(self.who, true),
@@ -117,6 +122,25 @@ impl<'a> DryRun<'a> {
             }
             Action::Rollback { deployment, revision } => {
                 admission::rollback(state, who, deployment.clone(), Some(*revision))?
+            }
+            Action::RollbackWithData { deployment, revision } => {
+                let plan =
+                    updates::plan_rollback(self.api, who, deployment, *revision).boxed().await?;
+                warnings.extend_from_slice(&plan.warnings);
+                plan.to_command(deployment)
+            }
+            // It relies on the last check, because pages poll for problems.
+            Action::Update { deployment, service } => {
+                let selection = UpdateSelection { service: service.clone(), ..Default::default() };
+                permit_update(state, who, deployment, &selection)?;
+                let keyring = &self.membership.keyring;
+                let Some((command, found)) = admit_update(state, keyring, deployment, &selection)?
+                else {
+                    let message = format!("the last check has found no update for {deployment}");
+                    return Err(ApiError::new(ErrorCode::Conflict, message));
+                };
+                warnings.extend(found);
+                command
             }
             Action::Scale { deployment, service, replicas } => {
                 let counts = BTreeMap::from([(service.to_string(), *replicas)]);

@@ -16,9 +16,9 @@ use jaco_api::pb::{
     registries_server::RegistriesServer, relay_server::RelayServer, repos_server::ReposServer,
     resources_server::ResourcesServer, routes_server::RoutesServer, tasks_server::TasksServer,
     token_server::TokenServer, transfer_progress_server::TransferProgressServer,
-    troubleshooting_server::TroubleshootingServer, upgrades_server::UpgradesServer,
-    volume_recovery_server::VolumeRecoveryServer, volume_transfers_server::VolumeTransfersServer,
-    watch_server::WatchServer,
+    troubleshooting_server::TroubleshootingServer, updates_server::UpdatesServer,
+    upgrades_server::UpgradesServer, volume_recovery_server::VolumeRecoveryServer,
+    volume_transfers_server::VolumeTransfersServer, watch_server::WatchServer,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, DuplexStream},
@@ -45,7 +45,7 @@ use crate::{
         images::{self, registries},
         logs, monitoring, networks,
         nodes::{self, join},
-        relay, repos, routes, status, tasks, upgrades, volumes,
+        relay, repos, routes, status, tasks, updates, upgrades, volumes,
     },
 };
 
@@ -88,6 +88,7 @@ impl Server {
             .add_service(NodesServer::new(nodes::NodeService(Arc::clone(&api))))
             .add_service(EdgeServer::new(edge::EdgeService(Arc::clone(&api))))
             .add_service(ReposServer::new(repos::RepoService(Arc::clone(&api))))
+            .add_service(UpdatesServer::new(updates::UpdateService(Arc::clone(&api))))
             .add_service(deploy)
             .add_service(images)
             .add_service(ContentsServer::new(contents::ContentService(Arc::clone(&api))))

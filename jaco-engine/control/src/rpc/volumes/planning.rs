@@ -137,7 +137,7 @@ impl TransferService {
     }
 
     /// Measures the source, and returns the first of the alternatives whose target accepts it.
-    pub(super) async fn check_nodes(
+    pub(in crate::rpc) async fn check_nodes(
         &self,
         alternatives: Vec<VolumeTransfer>,
     ) -> Result<VolumeTransfer, ApiError> {

@@ -7,8 +7,8 @@ use jaco_api::{
     error::{ApiError, ErrorSubcode},
     manifest::Diagnostic,
     model::{
-        AuditType, CopyRole, DeletionCause, Principal, Timestamp, TransferPhase, VolumeCopy,
-        VolumeRef, VolumeTransfer,
+        AuditType, CopyRole, DeletionCause, Principal, Timestamp, TransferKind, TransferPhase,
+        VolumeCopy, VolumeRef, VolumeTransfer,
     },
     pb::{self, volume_transfers_server::VolumeTransfers},
 };
@@ -111,6 +111,8 @@ impl VolumeTransfers for TransferService {
 
         let mut transfers: Vec<_> =
             state.transfers().filter(|transfer| is_visible(transfer, &visible)).cloned().collect();
+        // Released clients cannot read this kind. The status of its deployment shows it.
+        transfers.retain(|transfer| transfer.kind != TransferKind::SafetyPoint);
         transfers.sort_by_key(|transfer| transfer.started_at);
 
         // Released clients cannot read the role of the trash, which has a list of its own.

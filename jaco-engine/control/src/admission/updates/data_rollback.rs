@@ -1,0 +1,151 @@
+//! Plans the transfers that restore a safety point.
+
+use std::collections::BTreeMap;
+
+use jaco_api::{
+    error::{ApiError, ErrorSubcode},
+    manifest::Diagnostic,
+    model::{
+        DeploymentName, NodeName, SafetyPoint, TransferKind, VolumeRef, VolumeTransfer, units,
+    },
+};
+
+use super::require_updates;
+use crate::{
+    admission::{TransferPlanner, deploy::check_changeable, permit_volumes},
+    command::{Command, ImageChange},
+    state::{SafetyPointPart, State, StorageCondition},
+    summary::updates::describe_safety_point,
+};
+
+/// A rollback with data that the nodes have not checked yet.
+pub(crate) struct DataRollbackPlan {
+    pub(crate) point: SafetyPoint,
+    pub(crate) transfers: Vec<VolumeTransfer>,
+    /// The places in which the replaced data stays, by volume.
+    pub(crate) set_aside: BTreeMap<String, String>,
+    pub(crate) warnings: Vec<Diagnostic>,
+}
+
+impl DataRollbackPlan {
+    pub(crate) fn to_command(&self, name: &DeploymentName) -> Command {
+        let transfers = self.transfers.clone();
+        ImageChange::RollBack { revision: self.point.revision, transfers }.into_command(name)
+    }
+}
+
+/// Plans to restore the safety point of a revision, or else of the last update.
+pub(crate) fn plan_data_rollback(
+    planner: &TransferPlanner<'_>,
+    name: &DeploymentName,
+    revision: Option<u64>,
+) -> Result<DataRollbackPlan, ApiError> {
+    let state = planner.state;
+    check_changeable(state, planner.who, name)?;
+    require_updates(state)?;
+    let stored = state.find_safety_point(name, revision);
+    let stored = stored.ok_or_else(|| refuse_missing(state, name, revision))?;
+    permit_volumes(state, planner.who, stored.volumes())?;
+
+    let point = describe_safety_point(state, name, stored);
+    if let Some(obstacle) = &point.obstacle {
+        let message = format!("cannot restore the safety point of {name}: {obstacle}");
+        let hint = "`jaco volume copies` and `jaco volume backups` show what else can be restored";
+        return Err(ApiError::from_subcode(ErrorSubcode::SafetyPointUnavailable, message)
+            .with("hint", hint));
+    }
+
+    let mut plan = DataRollbackPlan {
+        point,
+        transfers: Vec::new(),
+        set_aside: BTreeMap::new(),
+        warnings: Vec::new(),
+    };
+    for part in &stored.parts {
+        let mut by_node: BTreeMap<NodeName, Vec<VolumeRef>> = BTreeMap::new();
+        for volume in &part.volumes {
+            let node = state.choose_restore_node(volume, &part.node);
+            planner.check_path(volume, &node)?;
+
+            by_node.entry(node).or_default().push(volume.clone());
+        }
+        for (node, volumes) in by_node {
+            let transfer = plan_transfer(planner.seed, part, node, volumes);
+            note_set_aside(state, &transfer, &mut plan.set_aside);
+            plan.transfers.push(transfer);
+        }
+    }
+
+    if !stored.left_out.is_empty() {
+        let message = format!(
+            "the safety point lacks {}, where the writes of the newer version stay",
+            units::join(&stored.left_out)
+        );
+        plan.warnings.push(Diagnostic::of_data(message, None));
+    }
+    Ok(plan)
+}
+
+/// Plans to rename a copy into volumes, or to send it to the node to which they have moved since.
+fn plan_transfer(
+    seed: &str,
+    part: &SafetyPointPart,
+    node: NodeName,
+    volumes: Vec<VolumeRef>,
+) -> VolumeTransfer {
+    let seed = format!("{seed} {} {node}", part.copy);
+    let mut transfer =
+        VolumeTransfer::new(&seed, TransferKind::Restore, volumes, part.node.clone(), node);
+    transfer.source_copy = Some(part.copy.clone());
+    if transfer.from == transfer.to {
+        transfer.copy.clone_from(&part.copy);
+    } else {
+        transfer.kind = TransferKind::Clone;
+        transfer.destination = transfer.volumes.first().cloned();
+        transfer.destinations.clone_from(&transfer.volumes);
+    }
+    transfer
+}
+
+fn note_set_aside(state: &State, transfer: &VolumeTransfer, places: &mut BTreeMap<String, String>) {
+    let node = &transfer.to;
+    for volume in &transfer.volumes {
+        let record = state.live_volume(&volume.name, node).filter(|record| record.has_data());
+        let place = match record {
+            None => continue,
+            Some(own) if own.location().starts_with('/') => {
+                format!("{} on {node}, which is no longer mounted", own.location())
+            }
+            Some(own) if own.condition == StorageCondition::Bound => {
+                format!("its `device` on {node}, which is no longer mounted")
+            }
+            Some(_) => format!("copy {} on {node}", transfer.id),
+        };
+        // A global service has this volume on several nodes.
+        places
+            .entry(volume.id.clone())
+            .and_modify(|own| *own = format!("{own}, {place}"))
+            .or_insert(place);
+    }
+}
+
+fn refuse_missing(state: &State, name: &DeploymentName, revision: Option<u64>) -> ApiError {
+    let record = state.updates(name);
+    let is_restored =
+        state.find_last_apply(name).is_some_and(|own| own.number < record.restored_as);
+    let message = match revision {
+        Some(revision) => format!("{name} has no safety point of revision {revision}"),
+        None if record.pending.is_some() => {
+            format!("the new version of {name} has not started yet")
+        }
+        None if is_restored => format!("the data of {name} has already been rolled back"),
+        None => format!("the last change of {name} has no safety point"),
+    };
+
+    let others = record.points.iter().rev().filter(|point| !point.parts.is_empty());
+    let hint = match units::join(others.map(|point| point.revision)).as_str() {
+        "" => "without `--with-data`, a rollback leaves the data as it is".to_owned(),
+        others => format!("`--to` selects one of the revisions that have a safety point: {others}"),
+    };
+    ApiError::from_subcode(ErrorSubcode::SafetyPointNotFound, message).with("hint", hint)
+}
