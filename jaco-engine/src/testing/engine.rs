@@ -267,6 +267,9 @@ impl ContainerRuntime for EngineLink {
     async fn running_mounts(&self) -> Result<Vec<ContainerMounts>, RuntimeError> {
         self.query(self.engine.running_mounts()).await
     }
+    fn pulls_from_registries(&self) -> bool {
+        self.engine.pulls_from_registries()
+    }
     fn mounts_subpaths(&self) -> bool {
         self.engine.mounts_subpaths()
     }

@@ -27,6 +27,7 @@ use jaco_api::{
     model::{Digest, ImageOrigin, PrunedImage, PullPolicy, StoredImage, Timestamp},
 };
 use jaco_client::ImageTransfer;
+use jaco_control::updates::TagLookup;
 use jaco_runtime::{ContainerRuntime, RuntimeError, container::ImageRef};
 use tokio::{sync::Semaphore, task::spawn_blocking};
 
@@ -38,8 +39,8 @@ use self::{
 };
 pub(super) use self::{cleaner::NodeImageCleaner, members::OtherNodes};
 use crate::{
-    node::images::registries::ClusterLogins,
-    rpc::{ImagePieces, IncomingImage, MissingParts, OwnImages},
+    node::images::registries::{ClusterLogins, EngineTags},
+    rpc::{ImagePieces, IncomingImage, Membership, MissingParts, OwnImages},
 };
 
 /// Maximum number of other nodes to which this node sends an image at the same time.
@@ -140,6 +141,11 @@ impl OwnImages for EngineImages {
             self.official_tags.set(name, digest);
         }
         Ok(found)
+    }
+
+    fn open_tag_lookup(&self, membership: &Membership) -> Option<Box<dyn TagLookup>> {
+        let logins = ClusterLogins::new(membership.state.clone(), membership.keyring.clone());
+        Some(EngineTags { engine: Arc::clone(&self.runtime), logins }.into_lookup())
     }
 
     fn remembered_digest(&self, name: &str) -> Option<String> {

@@ -262,6 +262,10 @@ impl MemberTasks {
         ));
         background.spawn(certificate_renewal.run());
         repos::start(node, &membership, &background);
+        background.spawn(jaco_control::updates::keep_updated(
+            Arc::clone(&node.api),
+            Arc::clone(&membership),
+        ));
         attach_transport(node, &membership);
         let control = start_leader_tasks(node, &membership);
         Ok(Self { control, agent, background, end, assignments })

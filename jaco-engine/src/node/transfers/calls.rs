@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use futures::StreamExt as _;
 use jaco_api::{
     error::ApiError,
-    model::{BackupChange, VolumeBackup, VolumeBackupList, VolumeTransfer},
+    model::{BackupChange, TransferKind, VolumeBackup, VolumeBackupList, VolumeTransfer},
 };
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -30,6 +30,10 @@ impl VolumeData for NodeTransfers {
     }
 
     async fn check_target(&self, planned: &VolumeTransfer) -> Result<(), ApiError> {
+        // A rollback with data stops its services before its transfers begin.
+        if planned.kind == TransferKind::Restore && planned.source_copy.is_some() {
+            return Ok(self.check_copy(planned).await?);
+        }
         Ok(self.check_as_target(planned).await?)
     }
 

@@ -86,6 +86,16 @@ impl NodeTransfers {
         Ok(estimate(planned, &operation, &size))
     }
 
+    /// Checks that this node can copy volumes to its own disk.
+    pub(super) async fn check_local_copy(
+        &self,
+        transfer: &VolumeTransfer,
+    ) -> Result<(), TransferError> {
+        let mut measured = transfer.clone();
+        measured.total_bytes = self.check_as_source(transfer).await?.total_bytes;
+        self.check_as_target(&measured).await
+    }
+
     /// Refuses to take volumes away from the directories that their owner has chosen for them.
     async fn refuse_bound(&self, volumes: &[VolumeRef]) -> Result<(), TransferError> {
         for volume in volumes {

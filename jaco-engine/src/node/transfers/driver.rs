@@ -163,6 +163,10 @@ impl TransferDriver {
                 node.check_copy(transfer).await?;
                 TransferEvent::Begin
             }
+            TransferStep::CheckSpace => {
+                node.check_local_copy(transfer).await?;
+                TransferEvent::Begin
+            }
             TransferStep::Send(plan) => node.send(transfer, &plan).await?,
             TransferStep::SendFinal => node.send_final(transfer).await?,
             TransferStep::Extract(plan) => node.extract(transfer, &plan).await?,

@@ -14,6 +14,8 @@ pub(super) enum TransferOperation {
     Move,
     /// Updates a standing copy.
     StandingCopy { consistency: CopyConsistency },
+    /// Makes a copy for which a new version waits.
+    SafetyPoint { consistency: CopyConsistency },
     /// Makes a temporary copy for a download.
     Export { origin: CopyOrigin },
     /// Gives `destinations` the content of as many other volumes.
@@ -111,6 +113,7 @@ impl TransferOperation {
             TransferKind::Import => Self::Import { destination: read_destination(row)? },
             TransferKind::Backup => Self::Backup { consistency },
             TransferKind::Dump => Self::Dump,
+            TransferKind::SafetyPoint => Self::SafetyPoint { consistency },
             TransferKind::Restore if row.source_copy.is_some() => Self::Reinstate,
             TransferKind::Restore => Self::Restore(read_restore(row)?),
             TransferKind::Failover => Self::Failover,
@@ -122,9 +125,9 @@ impl TransferOperation {
     pub(super) fn origin(&self) -> Option<CopyOrigin> {
         match self {
             Self::Move => Some(CopyOrigin::Volumes(CopyConsistency::Stop)),
-            Self::StandingCopy { consistency } | Self::Backup { consistency } => {
-                Some(CopyOrigin::Volumes(*consistency))
-            }
+            Self::StandingCopy { consistency }
+            | Self::SafetyPoint { consistency }
+            | Self::Backup { consistency } => Some(CopyOrigin::Volumes(*consistency)),
             Self::Export { origin } | Self::Clone { origin, .. } => Some(origin.clone()),
             Self::Import { .. }
             | Self::Dump
@@ -140,6 +143,7 @@ impl TransferOperation {
             Self::Restore(_) | Self::Reinstate | Self::Failover => true,
             Self::Move
             | Self::StandingCopy { .. }
+            | Self::SafetyPoint { .. }
             | Self::Export { .. }
             | Self::Clone { .. }
             | Self::Import { .. }
@@ -154,6 +158,7 @@ impl TransferOperation {
             Self::Backup { .. } | Self::Dump => true,
             Self::Move
             | Self::StandingCopy { .. }
+            | Self::SafetyPoint { .. }
             | Self::Export { .. }
             | Self::Clone { .. }
             | Self::Import { .. }
@@ -169,9 +174,11 @@ impl TransferOperation {
             Self::Move | Self::Restore(_) | Self::Reinstate | Self::Failover => copied,
             Self::Clone { destinations, .. } => destinations,
             Self::Import { destination } => slice::from_ref(destination),
-            Self::StandingCopy { .. } | Self::Export { .. } | Self::Backup { .. } | Self::Dump => {
-                &[]
-            }
+            Self::StandingCopy { .. }
+            | Self::SafetyPoint { .. }
+            | Self::Export { .. }
+            | Self::Backup { .. }
+            | Self::Dump => &[],
         }
     }
 
@@ -180,6 +187,7 @@ impl TransferOperation {
             Self::Dump | Self::Reinstate | Self::Failover => SpaceNeed::Nothing,
             Self::Move | Self::Backup { .. } => SpaceNeed::UnlessStandingCopy,
             Self::StandingCopy { .. }
+            | Self::SafetyPoint { .. }
             | Self::Export { .. }
             | Self::Clone { .. }
             | Self::Import { .. }

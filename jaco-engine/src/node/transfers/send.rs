@@ -11,7 +11,10 @@ use jaco_api::{
 };
 use jaco_runtime::reconcile::PauseError;
 use jaco_volumes::{CopySource, PassKind, Roots};
-use tokio::{sync::mpsc, time::Instant};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, timeout},
+};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{
@@ -26,6 +29,7 @@ use super::{
 use crate::{
     command::TransferEvent,
     rpc::{VolumeChunks, reach_volume_data},
+    state::{SafetyStage, State},
 };
 
 const MAX_PRELIMINARY_PASSES: usize = 3;
@@ -37,6 +41,7 @@ const WATCHED_FILES: usize = 5000;
 /// The number of such pauses before one that examines all files.
 const MAX_NARROW_PAUSES: usize = 2;
 const MAX_STOP_TIME: Duration = Duration::from_hours(1);
+const CATCH_UP_INTERVAL: Duration = Duration::from_secs(30);
 const MAX_QUEUED_MESSAGES: usize = 4;
 
 /// The timing of a last pass.
@@ -167,6 +172,10 @@ impl NodeTransfers {
             }
         }
 
+        if plan.awaits_rollout {
+            self.wait_for_rollout(transfer, session).await?;
+        }
+
         let timing = match plan.last_pass {
             LastPass::WithoutWriters => {
                 session.send_pass(PassKind::Final).await?;
@@ -182,6 +191,32 @@ impl NodeTransfers {
             pause: timing.pause.into(),
             bytes: self.progress.sent_bytes(&transfer.id),
         })
+    }
+
+    /// Waits until the rollout has stopped the writers that its first step replaces, so that the
+    /// safety point contains their last writes.
+    async fn wait_for_rollout(
+        &self,
+        transfer: &mut VolumeTransfer,
+        session: &mut CopySession,
+    ) -> Result<(), TransferError> {
+        self.report(transfer, TransferEvent::Primed).await?;
+        let is_capturing = |state: &State| {
+            let pending = state.find_pending_safety_point(transfer);
+            pending.is_some_and(|pending| pending.stage == SafetyStage::Capturing)
+        };
+        // Other copies may take much longer, and the changes meanwhile must not lengthen the pause.
+        while timeout(CATCH_UP_INTERVAL, self.wait_until(is_capturing)).await.is_err() {
+            session.send_pass(PassKind::Preliminary).await?;
+        }
+
+        let state = self.state();
+        for replica in state.interrupted_replicas(transfer) {
+            if state.find_safety_hold(&replica).is_some() {
+                self.wait_until_removed(&replica).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Updates a standing copy whose writers have stopped, even without the engine.
@@ -295,7 +330,12 @@ impl NodeTransfers {
     ) -> Result<CopyTiming, TransferError> {
         let locations = self.list_locations(&transfer.volumes);
         let policy = self.state().copy_policy(&transfer.volumes);
-        let limit = policy.max_pause.unwrap_or(CopyPolicy::DEFAULT_MAX_PAUSE);
+        let mut limit = policy.max_pause.unwrap_or(CopyPolicy::DEFAULT_MAX_PAUSE);
+        // A database that has stopped for its update may have written much, and nobody is paused.
+        let is_awaited = self.state().find_pending_safety_point(transfer).is_some();
+        if is_awaited && self.list_writers(&transfer.volumes).await?.is_empty() {
+            limit = MAX_STOP_TIME.into();
+        }
 
         let capture = async {
             let instant = Instant::now();

@@ -120,6 +120,8 @@ pub(super) enum TransferStep {
     Report(TransferEvent),
     /// Check that an existing copy can be installed, and report `Begin`.
     CheckCopy,
+    /// Check that a new copy fits on this node, and report `Begin`.
+    CheckSpace,
     /// Fill the copy on the target, and report `Copied`.
     Send(SendPlan),
     /// Fill a standing copy whose writers have stopped, and report `Copied`.
@@ -143,6 +145,8 @@ pub(super) struct SendPlan {
     pub(super) last_pass: LastPass,
     /// True if the copy is for a backup, for which no service may be paused in vain.
     pub(super) needs_recovery_key: bool,
+    /// True if the last pass waits until a new version is about to start.
+    pub(super) awaits_rollout: bool,
 }
 
 /// The treatment of the writers during the last pass.
@@ -243,6 +247,8 @@ fn begin(operation: &TransferOperation, facts: &TransferFacts) -> TransferStep {
     let step = match operation {
         // A failover cannot be undone once it has begun, and no service should stop in vain.
         TransferOperation::Failover | TransferOperation::Reinstate => TransferStep::CheckCopy,
+        // No request has checked it, because the scheduler starts it.
+        TransferOperation::SafetyPoint { .. } => TransferStep::CheckSpace,
         _ => TransferStep::Report(TransferEvent::Begin),
     };
     wait_for_obstacle(facts, step)
@@ -285,7 +291,8 @@ fn plan_send(operation: &TransferOperation, origin: CopyOrigin) -> SendPlan {
         CopyOrigin::Volumes(CopyConsistency::Live) => LastPass::Live,
         CopyOrigin::Volumes(_) => LastPass::Paused,
     };
-    SendPlan { origin, last_pass, needs_recovery_key: operation.writes_backup() }
+    let awaits_rollout = matches!(operation, TransferOperation::SafetyPoint { .. });
+    SendPlan { origin, last_pass, needs_recovery_key: operation.writes_backup(), awaits_rollout }
 }
 
 /// Ends an import whose client has gone. The upload itself fills the copy and reports it.

@@ -81,7 +81,7 @@ impl NodeTransfers {
         Ok(())
     }
 
-    async fn wait_until_removed(&self, replica: &Replica) -> Result<(), TransferError> {
+    pub(super) async fn wait_until_removed(&self, replica: &Replica) -> Result<(), TransferError> {
         let is_known =
             |assignment: &Option<Arc<Assignment>>| knows_hold(assignment.as_deref(), replica);
         // An agent that has stopped starts no container either.
