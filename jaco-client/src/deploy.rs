@@ -19,7 +19,7 @@ use serde::Serialize;
 use tonic::transport::Channel;
 
 use crate::{
-    Client, Error, Notice,
+    Client, Error, Notice, UpdateQuery,
     call::{MAX_MESSAGE_BYTES, request_id},
     retry::Idempotent,
 };
@@ -53,6 +53,8 @@ pub(crate) struct ApplyContext {
     pub(crate) compose_project: String,
     /// True if the deployment's name comes only from a directory.
     pub(crate) is_named_after_directory: bool,
+    /// Whether to take a safety point; absent if the manifest and the backups decide.
+    pub(crate) safety_point: Option<bool>,
 }
 
 /// The result of [`Client::apply`].
@@ -179,6 +181,7 @@ pub(crate) fn encode_apply(apply: Apply, context: ApplyContext) -> pb::ApplyRequ
         compose_project: context.compose_project,
         named_after_directory: context.is_named_after_directory,
         announce_fetches: false,
+        safety_point: context.safety_point,
     }
 }
 
@@ -233,6 +236,11 @@ impl Client {
         apply: Apply,
         context: ApplyContext,
     ) -> Result<Applied, Error> {
+        if context.safety_point == Some(true) {
+            // A node before 0.1.3 would ignore the option, but refuses this call.
+            self.updates(&UpdateQuery::new()).await?;
+        }
+
         let send = |c, r| async move { service(c).apply(r).await };
         let mut request =
             pb::ApplyRequest { announce_fetches: true, ..encode_apply(apply, context) };

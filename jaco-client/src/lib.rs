@@ -52,6 +52,7 @@ mod tls;
 mod token;
 mod top;
 mod trust;
+mod updates;
 mod upgrades;
 mod volumes;
 mod wait;
@@ -92,6 +93,7 @@ pub use node::{JoinToken, NodeDetail, NodeLoad, NodeSummary, TaskState};
 pub use problems::{ProblemQuery, ProblemReport};
 pub use protection::ProtectOptions;
 pub use repos::{ConfiguredRepo, RepoOptions, SyncOptions};
+pub use updates::{DataRollback, DataRollbackOptions, StartedUpdate, UpdateOptions, UpdateQuery};
 // For the nodes, which read manifests from commits.
 #[doc(hidden)]
 pub use manifest::file_system;

@@ -58,6 +58,7 @@ pub struct Manifest {
     directories: Directories,
     options: ResolveOptions,
     allowed: Vec<Hazard>,
+    safety_point: Option<bool>,
 }
 
 impl fmt::Debug for Manifest {
@@ -157,6 +158,13 @@ impl Manifest {
         read_variable(&self.jaco, &LocalFiles::new(&self.directories), &self.options, name)
     }
 
+    /// Sets whether its new version waits for a [safety point](crate::model::SafetyPoint), whatever
+    /// jaco.yaml and the backups would decide.
+    pub fn set_safety_point(&mut self, is_taken: bool) -> &mut Self {
+        self.safety_point = Some(is_taken);
+        self
+    }
+
     /// Checks the manifest without a cluster, like `jaco validate`. `allowed` are the host paths that everyone may mount.
     ///
     /// # Errors
@@ -223,6 +231,7 @@ impl Manifest {
         let project = self.compose_project();
         ApplyContext {
             allowed: self.allowed.clone(),
+            safety_point: self.safety_point,
             compose_project: self.migrated_project.clone().unwrap_or(project.name),
             is_named_after_directory: project.is_named_after_directory && !self.has_jaco_file,
         }

@@ -185,6 +185,7 @@ impl ManifestOptions {
             directories,
             options,
             allowed: Vec::new(),
+            safety_point: None,
         })
     }
 
@@ -235,6 +236,7 @@ impl ManifestOptions {
             directories,
             options,
             allowed: Vec::new(),
+            safety_point: None,
         }
     }
 }
