@@ -234,6 +234,10 @@ pub enum Command {
     Wait(commands::wait::WaitArgs),
     /// Show the revision history of a deployment.
     History(commands::history::HistoryArgs),
+    /// List the services whose tags point to newer images.
+    Outdated(commands::outdated::OutdatedArgs),
+    /// Take a safety point of the data, and roll out newer images.
+    Update(commands::update::UpdateArgs),
     /// Roll back a deployment by reapplying an earlier revision.
     Rollback(commands::rollback::RollbackArgs),
     /// Delete a deployment.

@@ -256,6 +256,14 @@ pub enum Error {
         /// The reasons, one node per line.
         reasons: Vec<String>,
     },
+    /// Some images could not be checked, or some deployments were not updated.
+    #[error("{message}")]
+    UpdatesIncomplete {
+        /// The work that has failed.
+        message: String,
+        /// The reasons that have not been printed yet.
+        reasons: Vec<String>,
+    },
     /// The `docker` program of this machine has failed, or is missing.
     #[error("`{command}` has failed: {message}")]
     Docker {
@@ -507,6 +515,7 @@ impl Error {
             | Self::NodeNotInTime { reasons, .. }
             | Self::UpgradeIncomplete { nodes: reasons, .. }
             | Self::Host { reasons, .. }
+            | Self::UpdatesIncomplete { reasons, .. }
             | Self::ImagesNotPruned { reasons } => reasons.clone(),
             _ => Vec::new(),
         }

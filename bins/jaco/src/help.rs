@@ -20,7 +20,8 @@ const GROUPS: [CommandGroup; 8] = [
     CommandGroup {
         title: "Deploy",
         commands: &[
-            "up", "down", "apply", "diff", "validate", "pull", "rollback", "delete", "repo",
+            "up", "down", "apply", "diff", "validate", "pull", "outdated", "update", "rollback",
+            "delete", "repo",
         ],
     },
     CommandGroup {

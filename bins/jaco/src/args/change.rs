@@ -14,8 +14,8 @@ use tokio::time::{Instant, interval_at};
 use crate::{
     cli::duration,
     error::Error,
-    output::{Output, progress::Progress},
-    resources::replicas::explain_missing_volumes,
+    output::{Output, progress::Progress, style::age},
+    resources::{replicas::explain_missing_volumes, updates::read_updates},
 };
 
 /// Time between two reminders of what a command waits for, if it is not on a terminal.
@@ -63,6 +63,41 @@ pub fn build_wait(
 /// When the goal is not reached, with the reasons and the last output of failed replicas.
 pub async fn wait(goal: &Wait, client: &Client, out: &Output) -> Result<(), Error> {
     wait_for_replicas(goal, &BTreeMap::new(), client, out).await
+}
+
+/// Waits until a new revision runs. If it has a safety point, says how to return to that.
+pub(crate) async fn wait_for_version(
+    name: &DeploymentName,
+    revision: u64,
+    limit: Duration,
+    client: &Client,
+    out: &Output,
+) -> Result<(), Error> {
+    let mut result =
+        wait(&build_wait(name, Goal::Running, Some(revision), limit), client, out).await;
+    if !matches!(result, Ok(()) | Err(Error::NotReached { .. } | Error::NotInTime { .. })) {
+        return result;
+    }
+
+    // The advice must not hide the result.
+    let Ok(updates) = read_updates(name, client).await else { return result };
+    let Some(point) = updates.safety_points.iter().find(|point| point.is_default) else {
+        return result;
+    };
+    let advice = format!(
+        "`jaco rollback {name} --with-data` restores revision {} with its data of {} ago; this \
+         safety point expires in {}",
+        point.revision,
+        age(out.now(), point.taken_at),
+        age(point.expires_at, out.now())
+    );
+    match &mut result {
+        Err(Error::NotReached { reasons, .. } | Error::NotInTime { reasons, .. }) => {
+            reasons.push(advice)
+        }
+        _ => out.say(&format!("{advice}.")),
+    }
+    result
 }
 
 /// Waits like [`wait`], and then until these services have no more replicas than that.

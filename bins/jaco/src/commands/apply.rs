@@ -34,7 +34,8 @@ use crate::{
 - volume-left-out: only for a restore, which lacks a volume to which the same container writes
 - volume-replaced: only for `volume undelete`, which would replace a volume
 - volume-detached: only for `repo sync`, whose commit takes a service's data away from it
-- variable-lost: only for `repo sync`, whose commit lacks a variable that has had a value")]
+- variable-lost: only for `repo sync`, whose commit lacks a variable that has had a value
+- partial-safety-point: only for `update`, whose safety point would lack some data")]
 pub struct ApplyArgs {
     #[command(flatten)]
     #[allow(missing_docs)]
@@ -63,6 +64,12 @@ pub struct ApplyOptions {
         value_parser = hazards::parser()
     )]
     pub allow: Vec<Hazard>,
+    /// Copy the data before the new version starts, for `jaco rollback --with-data`.
+    #[arg(long, conflicts_with = "no_safety_point")]
+    pub safety_point: bool,
+    /// Take no safety point, even if jaco.yaml or scheduled backups ask for one.
+    #[arg(long)]
+    pub no_safety_point: bool,
     /// Show the changes without applying them.
     #[arg(long)]
     pub dry_run: bool,
@@ -125,6 +132,9 @@ pub(super) async fn apply(
     for hazard in &args.allow {
         manifest.allow(*hazard);
     }
+    if args.safety_point || args.no_safety_point {
+        manifest.set_safety_point(args.safety_point);
+    }
     if args.dry_run {
         let preview = diff::preview(&manifest, args.show_secrets, &args.allow, client, out);
         preview.await?;
@@ -164,6 +174,10 @@ pub(super) async fn apply(
     }
     match limit {
         None => Ok(()),
+        Some(limit) if applied.changed => {
+            change::wait_for_version(&applied.deployment, applied.revision, limit, client, out)
+                .await
+        }
         Some(limit) => {
             let revision = Some(applied.revision);
             let goal = change::build_wait(&applied.deployment, Goal::Running, revision, limit);

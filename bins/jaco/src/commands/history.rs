@@ -3,7 +3,7 @@
 mod changes;
 
 use clap::Args;
-use jaco_api::model::{DeploymentName, GitCommit};
+use jaco_api::model::{DeploymentName, GitCommit, SafetyPoint};
 use jaco_client::{Client, RevisionSummary};
 use serde::Serialize;
 
@@ -17,6 +17,7 @@ use crate::{
         table::{Field, Table},
     },
     project::ProjectArgs,
+    resources::updates::{build_safety_point_table, read_updates},
 };
 
 /// The arguments of `jaco history`.
@@ -33,6 +34,8 @@ struct RevisionRow<'a> {
     revision: &'a RevisionSummary,
     #[serde(skip_serializing_if = "Option::is_none")]
     commit: Option<&'a GitCommit>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    safety_point: Option<&'a SafetyPoint>,
 }
 
 /// Prints the revisions.
@@ -48,16 +51,18 @@ pub async fn run(
     let deployment = project.deployment(args.deployment.as_ref(), client).await?;
     let revisions = client.history(&deployment).await?;
     let commits = client.commits(&deployment).await?;
-    let rows = Vec::from_iter(
-        revisions
-            .iter()
-            .map(|revision| RevisionRow { revision, commit: commits.get(&revision.number) }),
-    );
+    let points = read_updates(&deployment, client).await?.safety_points;
+    let rows = Vec::from_iter(revisions.iter().map(|revision| RevisionRow {
+        revision,
+        commit: commits.get(&revision.number),
+        safety_point: points.iter().find(|point| point.revision == revision.number),
+    }));
 
     if out.format == Format::Table && (out.terminal.is_some() || out.is_wide) {
         let changes = changes::describe_all(&deployment, &revisions, client).await?;
         let table = build_change_table(&rows, &changes, out).render(out);
-        return out.text(&table);
+        out.text(&table)?;
+        return print_safety_points(&points, out);
     }
     out.result(&rows, |out| {
         let table = build_script_table(&rows).render(out);
@@ -65,9 +70,18 @@ pub async fn run(
     })
 }
 
+fn print_safety_points(points: &[SafetyPoint], out: &mut Output) -> Result<(), Error> {
+    if points.is_empty() {
+        return Ok(());
+    }
+    let table = build_safety_point_table(points, out).render(out);
+    out.line("")?;
+    out.text(&table)
+}
+
 fn build_change_table(rows: &[RevisionRow<'_>], changes: &[Vec<String>], out: &Output) -> Table {
     let mut table = Table::new(&["REVISION", "CAUSE", "BY", "CREATED", "CHANGES"]);
-    for (RevisionRow { revision: r, commit }, changes) in rows.iter().zip(changes) {
+    for (RevisionRow { revision: r, commit, .. }, changes) in rows.iter().zip(changes) {
         let mut lines = Vec::from_iter(commit.map(ToString::to_string));
         lines.extend_from_slice(changes);
         table.row([
@@ -89,7 +103,7 @@ fn build_script_table(rows: &[RevisionRow<'_>]) -> Table {
     }
 
     let mut table = Table::new(&headers);
-    for RevisionRow { revision: r, commit } in rows {
+    for RevisionRow { revision: r, commit, .. } in rows {
         let images: Vec<_> = r.images.iter().map(|(s, image)| format!("{s}={image}")).collect();
         let fields: [Field; 7] = [
             r.number.to_string().into(),

@@ -26,6 +26,7 @@ pub mod man;
 pub mod markdown;
 pub mod node;
 pub mod notify;
+pub mod outdated;
 pub mod port_forward;
 pub mod problems;
 pub mod protect;
@@ -46,6 +47,7 @@ pub mod stop;
 pub mod token;
 pub mod top;
 pub mod up;
+pub mod update;
 pub mod validate;
 pub mod version;
 pub mod volume;
@@ -99,6 +101,8 @@ pub async fn run(
         Command::Events(args) => events::run(&args, project, client, out).await,
         Command::Wait(args) => wait::run(&args, project, global.timeout, client, out).await,
         Command::History(args) => history::run(&args, project, client, out).await,
+        Command::Outdated(args) => outdated::run(&args, project, client, out).await,
+        Command::Update(args) => Box::pin(update::run(&args, project, client, out)).await,
         Command::Rollback(args) => rollback::run(&args, project, client, out).await,
         Command::Delete(args) => delete::run(&args, client, out).await,
         Command::Scale(args) => scale::run(&args, project, client, out).await,

@@ -14,5 +14,6 @@ pub(crate) mod route_options;
 pub(crate) mod routes;
 pub mod runs;
 pub(crate) mod trash;
+pub(crate) mod updates;
 pub(crate) mod usage;
 pub(crate) mod volumes;
