@@ -34,10 +34,12 @@ pub(crate) enum Action {
     Restore,
     Promote,
     EndMaintenance,
+    Update,
+    RollBackWithData,
 }
 
 impl Action {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 13] = [
         Self::Restart,
         Self::Scale,
         Self::RollBack,
@@ -49,6 +51,8 @@ impl Action {
         Self::Restore,
         Self::Promote,
         Self::EndMaintenance,
+        Self::Update,
+        Self::RollBackWithData,
     ];
 
     fn from_visit(visit: &Visit) -> Result<Self, Error> {
@@ -69,6 +73,8 @@ impl Action {
             Self::Restore => "restore",
             Self::Promote => "promote",
             Self::EndMaintenance => "end-maintenance",
+            Self::Update => "update",
+            Self::RollBackWithData => "rollback-with-data",
         }
     }
 
@@ -86,6 +92,8 @@ impl Action {
             Self::Restore => "Restore",
             Self::Promote => "Promote",
             Self::EndMaintenance => "End the maintenance of",
+            Self::Update => "Update",
+            Self::RollBackWithData => "Roll back the images and data of",
         }
     }
 
@@ -94,6 +102,7 @@ impl Action {
         match self {
             Self::Run => "Run now",
             Self::EndMaintenance => "End maintenance",
+            Self::RollBackWithData => "Roll back with data",
             _ => self.verb(),
         }
     }
@@ -103,7 +112,7 @@ impl Action {
             Self::Drain | Self::Uncordon => Role::Admin,
             Self::Restart | Self::Scale | Self::RollBack | Self::Run => Role::Deployer,
             Self::BackUp | Self::Move | Self::Restore | Self::Promote => Role::Deployer,
-            Self::EndMaintenance => Role::Deployer,
+            Self::EndMaintenance | Self::Update | Self::RollBackWithData => Role::Deployer,
         }
     }
 
@@ -133,6 +142,13 @@ impl Action {
             }
             Remedy::Run { deployment, service } => (Self::Run, format!("{deployment}/{service}")),
             Remedy::EndMaintenance { deployment } => (Self::EndMaintenance, deployment.to_string()),
+            Remedy::Update { deployment, service: None } => (Self::Update, deployment.to_string()),
+            Remedy::Update { deployment, service: Some(service) } => {
+                (Self::Update, format!("{deployment}/{service}"))
+            }
+            Remedy::RollbackWithData { deployment, revision: None } => {
+                (Self::RollBackWithData, deployment.to_string())
+            }
             Remedy::Drain { node } => (Self::Drain, node.to_string()),
             Remedy::Uncordon { node } => (Self::Uncordon, node.to_string()),
             Remedy::BackUp { volume } => (Self::BackUp, volume.to_string()),
@@ -174,9 +190,13 @@ impl Action {
         match self {
             Self::Drain | Self::Uncordon => "./nodes".to_owned(),
             Self::BackUp | Self::Move | Self::Restore | Self::Promote => "./volumes".to_owned(),
-            Self::Restart | Self::Scale | Self::RollBack | Self::Run | Self::EndMaintenance => {
-                link_to("deployment", deployment_part(name))
-            }
+            Self::Restart
+            | Self::Scale
+            | Self::RollBack
+            | Self::Run
+            | Self::EndMaintenance
+            | Self::Update
+            | Self::RollBackWithData => link_to("deployment", deployment_part(name)),
         }
     }
 }

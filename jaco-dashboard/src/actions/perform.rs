@@ -1,7 +1,8 @@
 //! Carries out a confirmed action.
 
 use jaco_client::{
-    Error, ErrorCode, PromoteOptions, TaskOptions, VolumeBackupOptions,
+    DataRollbackOptions, Error, ErrorCode, PromoteOptions, TaskOptions, UpdateOptions,
+    VolumeBackupOptions,
     model::{Availability, ServiceName},
 };
 
@@ -36,6 +37,21 @@ async fn call_cluster(action: Action, visit: &Visit, name: &str) -> Result<(), E
             let target = read_unchanged_target(visit, name).await?;
             let revision = visit.fields.require("to")?;
             client.rollback(&target.deployment, Some(revision)).await?;
+        }
+        Action::Update => {
+            let target = read_unchanged_target(visit, name).await?;
+            client
+                .update_images(
+                    &target.deployment,
+                    &UpdateOptions::new().with_service(target.service),
+                )
+                .await?;
+        }
+        Action::RollBackWithData => {
+            let target = read_unchanged_target(visit, name).await?;
+            let options =
+                DataRollbackOptions::new().with_revision(visit.fields.parse::<u64>("to")?);
+            client.rollback_with_data(&target.deployment, &options).await?;
         }
         Action::Run => {
             let target = read_unchanged_target(visit, name).await?;

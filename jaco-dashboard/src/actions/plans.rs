@@ -12,6 +12,7 @@ use maud::{Markup, html};
 use super::{Action, deployment_part, read_move_options, read_restore_options, read_target_node};
 use crate::{
     html::{chip, current_if, differences},
+    pages::updates::read_updates,
     visit::{ServiceSelection, Visit, if_supported, refuse},
 };
 
@@ -72,6 +73,10 @@ async fn describe(action: Action, visit: &Visit, name: &str) -> Result<ActionPla
         Action::Restart => Ok(SelectedServices::read(visit, name).await?.plan_restart()),
         Action::Scale => Ok(SelectedServices::read(visit, name).await?.plan_scale(name)),
         Action::RollBack => SelectedServices::read(visit, name).await?.plan_rollback(visit).await,
+        Action::Update => Ok(SelectedServices::read(visit, name).await?.plan_update(name)),
+        Action::RollBackWithData => {
+            SelectedServices::read(visit, name).await?.plan_data_rollback(visit).await
+        }
         Action::Run => Ok(SelectedServices::read(visit, name).await?.plan_run(name)),
         Action::EndMaintenance => Ok(plan_end_of_maintenance(name.parse()?)),
         Action::Drain => Box::pin(plan_drain(visit, &name.parse()?)).await,
@@ -193,6 +198,55 @@ impl SelectedServices {
         }
 
         plan.details = differences(&changes);
+        Ok(plan)
+    }
+
+    fn plan_update(&self, name: &str) -> ActionPlan {
+        let deployment = &self.deployment;
+        let mut plan = self.begin_plan(OperatorAction::Update {
+            deployment: deployment.clone(),
+            service: self.service.clone(),
+        });
+        plan.add_step(format!(
+            "The data of {deployment} is copied into a safety point. \
+             If that fails, nothing is updated."
+        ));
+        plan.add_step(format!(
+            "{name} gets the images to which its tags point now, through a rolling update. \
+             Services with the same image are updated together."
+        ));
+        for writer in self.list_writers() {
+            plan.add_step(format!(
+                "If `{writer}` gets a newer image, it is unavailable while it restarts."
+            ));
+        }
+        plan
+    }
+
+    async fn plan_data_rollback(&self, visit: &Visit) -> Result<ActionPlan, Error> {
+        let revision = visit.fields.parse("to")?;
+        let deployment = self.deployment.clone();
+        let mut plan = self.begin_plan(OperatorAction::RollbackWithData { deployment, revision });
+
+        // Without such a safety point, the dry run explains the refusal.
+        let points = read_updates(visit, &self.deployment).await?.safety_points;
+        let chosen =
+            points.iter().find(|own| revision.map_or(own.is_default, |to| own.revision == to));
+        let Some(point) = chosen else { return Ok(plan) };
+
+        plan.add_step(format!(
+            "Revision {} is restored, with the data that {} had {}.",
+            point.revision,
+            units::join(&point.volumes),
+            point.taken_at
+        ));
+        plan.add_step("All later writes are set aside, and kept until you delete them.");
+        plan.add_step("Clients get the maintenance page until the data is back.");
+        let changes =
+            visit.client.diff_revisions(&self.deployment, self.revision, point.revision).await?;
+        if !changes.is_empty() {
+            plan.details = differences(&changes);
+        }
         Ok(plan)
     }
 

@@ -11,6 +11,7 @@ mod repos;
 mod revisions;
 mod routes;
 mod timeline;
+pub(crate) mod updates;
 mod volumes;
 
 use futures::FutureExt as _;

@@ -1,8 +1,10 @@
 //! Shows what is wrong, and then the deployments and the nodes.
 
 use jaco_client::{
-    Error, NodeSummary, StatusQuery,
-    model::{DeploymentState, DeploymentStatus, EdgeStatus, UsageHistory, units},
+    Error, NodeSummary, StatusQuery, UpdateQuery,
+    model::{
+        DeploymentState, DeploymentStatus, DeploymentUpdates, EdgeStatus, UsageHistory, units,
+    },
 };
 use maud::{Markup, html};
 
@@ -11,6 +13,7 @@ use super::{
     edge::{name_role, render_addresses},
     nodes::{trace_cpu, trace_memory},
     repos::render_commits,
+    updates::{read_all, render_badge},
 };
 use crate::{
     html::{
@@ -30,11 +33,12 @@ const GRAPH_POINTS: u32 = 24;
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let client = &visit.client;
     let query = StatusQuery::default();
-    let (status, nodes, edge, repos, usage) = tokio::try_join!(
+    let (status, nodes, edge, repos, updates, usage) = tokio::try_join!(
         client.status(&query),
         client.nodes(),
         client.edge_status(),
         client.repos(),
+        read_all(visit, UpdateQuery::new()),
         visit.read_usage(GRAPH_POINTS, None)
     )?;
 
@@ -55,7 +59,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
 
     let body = html! {
         section { (health) }
-        section.aligned { (render_deployments(visit, &deployments, &usage)) }
+        section.aligned { (render_deployments(visit, &deployments, &updates, &usage)) }
         section { (render_commits(visit, &repos, None)) }
         section.aligned { (render_nodes(visit, &nodes, &edge, &usage)) }
         @if edge.is_configured() { section { (render_addresses(visit, &edge)) } }
@@ -75,13 +79,14 @@ fn render_all_is_well(deployments: usize, nodes: usize) -> Markup {
 fn render_deployments(
     visit: &Visit,
     deployments: &[&DeploymentStatus],
+    updates: &[DeploymentUpdates],
     usage: &UsageHistory,
 ) -> Markup {
     let total = sum_services(usage);
 
     let list = table(
         ["Name", "State", "Replicas", "Requests", "Errors", "Memory"],
-        deployments.iter().map(|row| list_deployment(visit, row, usage)),
+        deployments.iter().map(|row| list_deployment(visit, row, updates, usage)),
         "Nothing is deployed yet. Run `jaco up` in a directory with a compose file.",
     );
 
@@ -97,7 +102,12 @@ fn render_deployments(
     }
 }
 
-fn list_deployment(visit: &Visit, row: &DeploymentStatus, usage: &UsageHistory) -> [Markup; 6] {
+fn list_deployment(
+    visit: &Visit,
+    row: &DeploymentStatus,
+    updates: &[DeploymentUpdates],
+    usage: &UsageHistory,
+) -> [Markup; 6] {
     // The runs of a scheduled service come and go.
     let services = || row.services.iter().filter(|service| service.cron.is_none());
     let running: u32 = services().map(|service| service.running).sum();
@@ -106,7 +116,7 @@ fn list_deployment(visit: &Visit, row: &DeploymentStatus, usage: &UsageHistory) 
 
     [
         deployment_link(&row.name),
-        render_state(visit, row),
+        html! { (render_state(visit, row)) (render_badge(updates, &row.name)) },
         html! { (running) "/" (desired) },
         Measure::Requests.of(series).sparkline(),
         Measure::Errors.of(series).sparkline(),

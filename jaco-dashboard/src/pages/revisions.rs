@@ -8,6 +8,7 @@ use jaco_client::{
 };
 use maud::{Markup, html};
 
+use super::updates::{read_updates, render_safety_points};
 use crate::{
     actions::Action,
     html::{Tone, differences, layout::Page, note, plain, table, time},
@@ -22,6 +23,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     history.sort_by_key(|revision| Reverse(revision.number));
 
     let changes = render_changes(visit, &name, &history, chosen).await?;
+    let updates = read_updates(visit, &name).await?;
     let commits = visit.client.commits(&name).await?;
     let list = table(
         ["Revision", "Origin", "By", "Created", "Actions"],
@@ -34,6 +36,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let body = html! {
         (changes)
         section { h2 { "Revisions" } (list) }
+        (render_safety_points(visit, &updates))
     };
     let tools = html! {
         a.button href=(link_to("deployment", name.as_str())) { "Back to " (name) }

@@ -51,8 +51,9 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
         ));
     };
 
-    let (repos, revisions, volumes, usage) = tokio::join!(
+    let (repos, updates, revisions, volumes, usage) = tokio::join!(
         client.repos(),
+        super::updates::read_updates(visit, &name),
         client.history(&name),
         client.volume_details(false),
         visit.read_usage(GRAPH_POINTS, Some(&name))
@@ -74,6 +75,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
         section { (view.render_rollout()) }
         section { (super::repos::render_commits(visit, &repos?, Some(&name))) }
         section { (view.render_services()) }
+        section { (super::updates::render_images(visit, &updates?)) }
         section { (view.render_usage()) }
         section { (view.render_runs()) }
     };
