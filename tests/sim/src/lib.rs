@@ -24,6 +24,7 @@ pub mod runner;
 pub mod sabotage;
 pub mod scenario;
 pub mod trace;
+pub mod updates;
 pub mod world;
 
 pub use run::{Options, Report, run};

@@ -60,6 +60,9 @@ struct Arguments {
     /// Runs an operator who deploys by pushing to a Git repository, through faults and planned work.
     #[arg(long, conflicts_with_all = ["sabotage", "ledger", "failover", "reports", "edge"])]
     repos: bool,
+    /// Runs an operator who updates images, and undoes the updates that damage the data.
+    #[arg(long, conflicts_with_all = ["sabotage", "ledger", "failover", "reports", "edge", "repos"])]
+    updates: bool,
     /// Breaks an invariant on purpose.
     #[arg(long, value_enum)]
     sabotage: Option<Sabotage>,
@@ -71,6 +74,8 @@ impl Arguments {
             RunKind::Failover
         } else if self.edge {
             RunKind::Edge
+        } else if self.updates {
+            RunKind::Updates
         } else if self.repos {
             RunKind::Repos
         } else if self.reports {
@@ -124,6 +129,7 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
         RunKind::Failover => Ok(jaco_sim::failover::run(options)),
         RunKind::Reports => Ok(jaco_sim::reports::run(options)),
         RunKind::Repos => Ok(jaco_sim::repos::run(options)),
+        RunKind::Updates => Ok(jaco_sim::updates::run(options)),
         RunKind::Edge => Ok(jaco_sim::edge::run(options)),
     };
     let run = run.spawn(simulate).map(std::thread::JoinHandle::join);
@@ -172,7 +178,7 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
     }
 }
 
-/// Notes every panic, because the runtime catches those of tasks, and the cluster may recover.
+/// Records every panic, because the runtime catches those of tasks, and the cluster may recover.
 fn record_panics() {
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |details| {

@@ -40,6 +40,8 @@ pub enum RunKind {
     Edge,
     /// Commits and manual changes, with faults and planned work.
     Repos,
+    /// Good and harmful updates of images, with faults and planned work.
+    Updates,
 }
 
 impl RunKind {
@@ -54,6 +56,7 @@ impl RunKind {
             Self::Reports => vec!["--reports"],
             Self::Edge => vec!["--edge"],
             Self::Repos => vec!["--repos"],
+            Self::Updates => vec!["--updates"],
         }
     }
 }

@@ -9,3 +9,4 @@ mod hundred_nodes;
 mod reports;
 mod repos;
 mod seeds;
+mod updates;

@@ -82,6 +82,14 @@ fn each_commit_is_applied_once_in_the_first_seeds() {
     }
 }
 
+#[test]
+fn harmful_updates_are_undone_in_the_first_seeds() {
+    for seed in 1..=6 {
+        let ran = run_one(program(), seed, RunKind::Updates).unwrap();
+        assert!(ran.ok, "seed {seed}: {}", ran.output);
+    }
+}
+
 fn program() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_jaco-sim"))
 }

@@ -5,6 +5,7 @@ mod harm;
 mod permissions;
 mod pitfalls;
 mod previews;
+mod updates;
 
 use std::{collections::BTreeSet, time::Duration};
 
