@@ -42,6 +42,8 @@ impl ServerIdentity {
 fn made(at: Ipv4Addr) -> Result<(String, String, String), rcgen::Error> {
     let mut params = CertificateParams::new(Vec::new())?;
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    // OpenSSL takes a certificate with the name of its issuer for self-signed.
+    params.distinguished_name.push(rcgen::DnType::CommonName, "Test CA");
     let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
     let key = KeyPair::generate()?;
     let leaf = CertificateParams::new([at.to_string()])?.signed_by(&key, &issuer)?;

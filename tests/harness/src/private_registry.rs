@@ -131,6 +131,49 @@ impl PrivateRegistry {
         self.restart(&auth)
     }
 
+    /// Serves everybody, without a login.
+    ///
+    /// # Errors
+    /// The program does not end or start.
+    pub fn allow_anonymous(&mut self) -> Result<()> {
+        self.tokens = None;
+        self.restart("")
+    }
+
+    /// Responds with 429 to every client, until the next change of the login. The registry has no
+    /// rate limit of its own, so the server of its tokens responds.
+    ///
+    /// # Errors
+    /// See [`Self::change_token`].
+    pub fn exhaust_rate_limit(&mut self) -> Result<()> {
+        self.change_token("unused")?;
+        self.tokens.iter().for_each(TokenServer::exhaust_rate_limit);
+        Ok(())
+    }
+
+    /// Lists the requests in the access log, such as `HEAD /v2/app/manifests/1`.
+    ///
+    /// # Errors
+    /// The log cannot be read.
+    pub fn list_requests(&self) -> Result<Vec<String>> {
+        let file = self.directory.join("log");
+        let log = fs::read_to_string(&file).map_err(HarnessError::file("read", &file))?;
+        let requests =
+            log.lines().filter_map(|line| line.split_once("] \"")?.1.split_once(" HTTP/"));
+        Ok(requests.map(|(request, _)| request.to_owned()).collect())
+    }
+
+    /// Sends a request for a path below `/v2/` with these options of curl, and returns the response.
+    ///
+    /// # Errors
+    /// The registry refuses it.
+    pub fn request(&self, path: &str, options: &[&str]) -> Result<String> {
+        let root = self.identity.root.display().to_string();
+        let url = format!("https://{}/v2/{path}", self.at);
+        let common = ["-sS", "--fail-with-body", "--noproxy", "*", "--cacert", &root, &url];
+        crate::run("curl", &[&common, options].concat())
+    }
+
     fn restart(&mut self, auth: &str) -> Result<()> {
         self.process.stop(Timeout::NORMAL)?;
         self.process = run(&self.directory, &self.identity, self.at, auth)?;
@@ -169,8 +212,7 @@ fn run(directory: &Path, identity: &ServerIdentity, at: SocketAddr, auth: &str) 
     let place = directory.display();
     let config = format!(
         "version: 0.1\n\
-         log: {{accesslog: {{disabled: true}}}}\n\
-         storage: {{filesystem: {{rootdirectory: '{place}/images'}}}}\n\
+         storage: {{delete: {{enabled: true}}, filesystem: {{rootdirectory: '{place}/images'}}}}\n\
          http:\n  addr: '{at}'\n  secret: rig\n  \
          tls: {{certificate: '{certificate}', key: '{key}'}}\n{auth}"
     );

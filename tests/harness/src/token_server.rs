@@ -28,6 +28,7 @@ struct Shared {
     /// The only identity token that has not expired.
     valid: Mutex<String>,
     stop: AtomicBool,
+    is_rate_limited: AtomicBool,
 }
 
 impl TokenServer {
@@ -35,7 +36,7 @@ impl TokenServer {
         let listener = TcpListener::bind(at)?;
         let valid = Mutex::new(valid.to_owned());
         let stop = AtomicBool::new(false);
-        let shared = Arc::new(Shared { valid, stop });
+        let shared = Arc::new(Shared { valid, stop, is_rate_limited: AtomicBool::new(false) });
         let served = Arc::clone(&shared);
         thread::spawn(move || {
             for client in listener.incoming() {
@@ -52,6 +53,11 @@ impl TokenServer {
     /// Returns the URL to which clients send their identity tokens.
     pub(crate) fn url(&self) -> String {
         format!("http://{}/token", self.at)
+    }
+
+    /// Responds to all further requests with 429.
+    pub(crate) fn exhaust_rate_limit(&self) {
+        self.shared.is_rate_limited.store(true, Ordering::Relaxed);
     }
 
     /// Lets the present identity token expire, and accepts another one.
@@ -77,6 +83,10 @@ impl Shared {
         let valid = format!("refresh_token={valid}");
         let is_valid = form.split('&').any(|field| field == valid);
         let (status, answer) = match (is_valid, form.is_empty()) {
+            _ if self.is_rate_limited.load(Ordering::Relaxed) => (
+                "429 Too Many Requests",
+                r#"{"errors": [{"code": "TOOMANYREQUESTS", "message": "too many requests"}]}"#,
+            ),
             (true, _) => ("200 OK", r#"{"access_token": "rig", "expires_in": 300}"#),
             (false, true) => (
                 "401 Unauthorized",

@@ -26,7 +26,12 @@ fn run_login(command: &mut Command, secret: &str) -> Outcome<(i32, String)> {
 }
 
 /// Logs in at a node like a user, with the password on standard input.
-fn log_in(fleet: &Fleet, node: usize, registry: &str, password: &str) -> Outcome<(i32, String)> {
+pub(super) fn log_in(
+    fleet: &Fleet,
+    node: usize,
+    registry: &str,
+    password: &str,
+) -> Outcome<(i32, String)> {
     let file = fleet.scratch()?.join("password");
     fs::write(&file, password)?;
     let arguments = ["registry", "login", registry, "--username", "bob", "--password-stdin"];

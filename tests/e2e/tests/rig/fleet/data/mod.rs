@@ -13,6 +13,7 @@ mod failover;
 mod files;
 mod hazards;
 mod hosts;
+mod image_updates;
 mod journey;
 mod manual;
 mod mistakes;
@@ -52,6 +53,11 @@ pub(crate) use disaster::{
 pub(crate) use dumps::the_dump_recipes_work_both_ways;
 pub(crate) use failover::postgres_fails_over_under_load;
 pub(super) use failover::{boot, pull_plug};
+pub(crate) use image_updates::{
+    a_full_disk_prevents_an_update, a_harmful_update_is_undone_with_every_row,
+    a_troubled_registry_causes_no_wrong_update,
+    the_shop_is_updated_on_schedule_without_a_failed_request,
+};
 pub(crate) use journey::a_database_moves_from_compose_and_keeps_its_rows;
 pub(crate) use mixed_versions::guards_moves_and_backups_work_while_versions_are_mixed;
 pub(crate) use move_faults::a_move_survives_a_fault_in_every_phase;
