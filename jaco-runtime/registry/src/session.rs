@@ -125,7 +125,7 @@ impl RegistrySession {
         let scheme = realm.parse::<Uri>().ok().and_then(|uri| uri.scheme_str().map(str::to_owned));
         let is_safe = match scheme.as_deref() {
             Some("https") => true,
-            Some("http") => self.is_plain,
+            Some("http") => self.is_plain || credential.is_none(),
             _ => false,
         };
         if !is_safe {
