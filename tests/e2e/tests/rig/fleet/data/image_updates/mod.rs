@@ -147,7 +147,7 @@ pub(crate) fn the_shop_is_updated_on_schedule_without_a_failed_request(
     project.assert_untouched("db", &database)?;
     project.assert_untouched("redis", &cache)?;
     assert!(project.read("nginx", "/version")?.contains("patched"));
-    assert!(project.read("worker", "web.py")?.contains("VERSION = \"2"));
+    assert!(project.read("worker", "/app/web.py")?.contains("VERSION = \"2"));
     expect(fleet, laptop, &["outdated"], 0, &["No newer images"])?;
     expect(fleet, laptop, &["history", "orders", "-o", "wide"], 0, &["orders/pgdata"])?;
     Ok(())
