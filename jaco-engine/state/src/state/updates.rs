@@ -53,6 +53,9 @@ pub struct ImageFinding {
     pub platforms: BTreeSet<String>,
     /// True if a label of Watchtower's excludes it from updates.
     pub has_opted_out: bool,
+    /// The digests that applies have installed, and that rollbacks have undone. Updates skip them, but
+    /// applies do not: the fault may have been in the files.
+    pub undone: BTreeSet<String>,
     /// The last result.
     pub verdict: TagVerdict,
     /// The other build to which the tag points.
@@ -122,7 +125,7 @@ pub struct StoredSafetyPoint {
     pub revision: u64,
     /// The last revision that has waited for it.
     pub guarded: u64,
-    /// True if it was taken only because the data has scheduled backups.
+    /// True if it was taken only because of scheduled backups or updates.
     pub is_implied: bool,
     /// The earliest instant of its copies; while it is pending, the time of the request.
     pub taken_at: Timestamp,

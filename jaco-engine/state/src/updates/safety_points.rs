@@ -216,6 +216,23 @@ impl State {
         record.points.last().filter(|point| point.guarded >= last)
     }
 
+    /// Finds the safety point from before the failed versions that have directly preceded `point`.
+    /// They ran on its data, so that may be damaged already.
+    pub fn find_earlier_safety_point(
+        &self,
+        name: &DeploymentName,
+        point: &StoredSafetyPoint,
+    ) -> Option<&StoredSafetyPoint> {
+        let saved = self.revision_before_scaling(name, point.revision)?;
+        let RevisionOrigin::AutoRollback(restored) = saved.origin else { return None };
+
+        let mut points = self.updates(name).points.iter();
+        let earlier = points.find(|own| {
+            (restored..saved.number).contains(&own.revision) && !own.parts.is_empty()
+        })?;
+        self.find_earlier_safety_point(name, earlier).or(Some(earlier))
+    }
+
     /// Returns whether a copy of a safety point still has a volume.
     fn has_saved(&self, copy: &str, volume: &VolumeRef) -> bool {
         self.copy(copy).is_some_and(|copy| {

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use jaco_model::model::{
     CronSchedule, Deployment, DeploymentName, DeploymentPhase, DeploymentState, Digest, Feature,
-    Span, Timestamp, Timetable, UpdatePolicy,
+    ProblemKind, Span, Timestamp, Timetable, UpdatePolicy,
 };
 
 use crate::{
@@ -154,5 +154,19 @@ pub fn find_obstacle(state: &State, name: &DeploymentName, now: Timestamp) -> Op
     if !is_healthy {
         return Some(format!("its state was {status}"));
     }
-    state.find_safety_obstacle(name)
+    find_open_failure(state, name).or_else(|| state.find_safety_obstacle(name))
+}
+
+/// Describes a failure that the replicas do not show now: a crash loop between two crashes, or a
+/// failed version that has run on the data. An update would end its problem before anybody has looked.
+fn find_open_failure(state: &State, name: &DeploymentName) -> Option<String> {
+    let has_data = state.find_safety_point(name, None).is_some_and(|own| !own.parts.is_empty());
+    let problems = state.monitoring().open.values().map(|record| &record.problem);
+    let mut own = problems.filter(|problem| problem.deployments.contains(name));
+    let failure = own.find(|problem| match problem.kind {
+        ProblemKind::CrashLoop => true,
+        ProblemKind::RolloutFailed => has_data,
+        _ => false,
+    })?;
+    Some(format!("it had a problem: {}", failure.title))
 }

@@ -94,6 +94,12 @@ impl State {
         }
     }
 
+    fn is_skipped(&self, name: &DeploymentName, finding: &ImageFinding) -> bool {
+        let candidate = finding.candidate.as_ref();
+        candidate.is_some_and(|own| finding.undone.contains(&own.build.digest))
+            || self.is_rejected(name, finding)
+    }
+
     fn is_rejected(&self, name: &DeploymentName, finding: &ImageFinding) -> bool {
         let mut rejected = self.updates(name).rejected.iter();
         finding.candidate.as_ref().is_some_and(|candidate| {
@@ -151,7 +157,7 @@ impl UpdateSelection {
         for (service, planned) in self.list_requested(state, name) {
             let mut image = ImageUpdate::new(service.clone(), planned.schedule.image.clone());
             if let Some(finding) = state.image_finding(name, service) {
-                describe_finding(finding, state.is_rejected(name, finding), &mut image);
+                describe_finding(finding, state.is_skipped(name, finding), &mut image);
             }
             if let Some(exclusion) = self.find_exclusion(state, name, service) {
                 image.reason = Some(exclusion.to_string());
@@ -180,7 +186,7 @@ impl UpdateSelection {
     ) -> Option<&'a CandidateBuild> {
         let finding = state.image_finding(name, service)?;
         let is_wanted = match finding.verdict {
-            TagVerdict::Newer => self.is_forced || !state.is_rejected(name, finding),
+            TagVerdict::Newer => self.is_forced || !state.is_skipped(name, finding),
             TagVerdict::Older => self.is_forced,
             _ => false,
         };

@@ -29,6 +29,7 @@ fn run_on(platforms: &[&str]) -> ImageFinding {
         current: build("a", 2020, &[(AMD, "x1"), (ARM, "y1")]),
         platforms: platforms.iter().map(ToString::to_string).collect(),
         has_opted_out: false,
+        undone: BTreeSet::new(),
         verdict: TagVerdict::Current,
         candidate: None,
         failure: None,

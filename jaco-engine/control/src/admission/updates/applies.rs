@@ -3,7 +3,7 @@
 use jaco_api::{
     error::ApiError,
     manifest::Diagnostic,
-    model::{Feature, ServiceDefinition, ServiceName, shorten_digest, units},
+    model::{Feature, ServiceDefinition, ServiceName, UpdatePolicy, shorten_digest, units},
 };
 
 use super::require_updates;
@@ -98,7 +98,8 @@ impl AdmittedManifest {
         Ok(())
     }
 
-    /// Returns whether a service writes to an existing volume that has scheduled backups.
+    /// Returns whether a service writes to an existing volume that has scheduled backups, or
+    /// under scheduled updates, whose user expects a safety point before every new image.
     fn writes_protected_data(
         &self,
         state: &State,
@@ -106,9 +107,13 @@ impl AdmittedManifest {
         schedule: &ServiceDefinition,
     ) -> bool {
         let written = state.list_written_data(&self.document.deployment, service, schedule);
+        let policy = schedule.updates.policy.unwrap_or(state.update_settings().policy);
+        let is_updated =
+            policy == UpdatePolicy::Schedule && state.preview(&self.document.deployment).is_none();
         let mut records = written.into_iter().filter_map(|data| state.used_volume(data));
         records.any(|record| {
-            record.confirmed && state.backup_policy(&state.volume_ref(record)).schedule.is_some()
+            record.confirmed
+                && (is_updated || state.backup_policy(&state.volume_ref(record)).schedule.is_some())
         })
     }
 }

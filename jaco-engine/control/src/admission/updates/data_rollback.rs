@@ -76,6 +76,12 @@ pub(crate) fn plan_data_rollback(
         }
     }
 
+    if let Some(earlier) = state.find_earlier_safety_point(name, stored) {
+        let message = "another failed version had already run on this data".to_owned();
+        let revision = earlier.revision;
+        let hint = format!("`jaco rollback {name} --with-data --to {revision}` also undoes that");
+        plan.warnings.push(Diagnostic::of_data(message, Some(hint)));
+    }
     if !stored.left_out.is_empty() {
         let message = format!(
             "the safety point lacks {}, where the writes of the newer version stay",

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use jaco_api::{
     error::ApiError,
-    model::{ContainerSpec, DeploymentName, PullPolicy, RegistryBuild, ServiceName},
+    model::{
+        ContainerSpec, DeploymentName, PullPolicy, RegistryBuild, RevisionOrigin, ServiceName,
+    },
 };
 
 use crate::{
@@ -45,6 +47,7 @@ pub(crate) fn list_tags(
             current: RegistryBuild::from_digest(digest),
             platforms: list_platforms(state, name, service, planned),
             has_opted_out: has_opted_out(&spec),
+            undone: list_undone(state, keyring, name, service)?,
             verdict,
             candidate: None,
             failure: None,
@@ -107,6 +110,31 @@ fn list_platforms(
         );
     }
     nodes.into_iter().map(|node| node.facts.platform.clone()).collect()
+}
+
+/// Lists the digests that a service had in the applies that were rolled back.
+fn list_undone(
+    state: &State,
+    keyring: &Keyring,
+    name: &DeploymentName,
+    service: &ServiceName,
+) -> Result<BTreeSet<String>, ApiError> {
+    let mut digests = BTreeSet::new();
+    let mut restored = u64::MAX;
+    for revision in state.stored_revisions(name).rev() {
+        match revision.origin {
+            RevisionOrigin::Rollback(to) | RevisionOrigin::AutoRollback(to) => {
+                restored = restored.min(to)
+            }
+            RevisionOrigin::Apply if revision.number > restored && revision.update.is_none() => {
+                let Some(planned) = revision.services.get(service) else { continue };
+                let image = open_container(state, keyring, service, planned)?.image;
+                digests.extend(image.split_once('@').map(|(_, digest)| digest.to_owned()));
+            }
+            _ => {}
+        }
+    }
+    Ok(digests)
 }
 
 fn list_superseded(

@@ -25,7 +25,7 @@ pub(in crate::command) fn refuse_while_open(
     let hint = if open.has_failed() {
         format!("`jaco rollback {name} --with-data` continues it; `jaco restart {name}` ends it")
     } else {
-        format!("try again after `jaco wait {name}`")
+        format!("try again after `jaco wait {name} --for running`")
     };
     Err(Rejection::conflict(format!("the rollback of {name}'s data has not ended")).hint(hint))
 }

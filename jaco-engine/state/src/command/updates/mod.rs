@@ -138,7 +138,7 @@ fn refuse_unsettled(row: &Deployment, revision: u64) -> Result<(), Rejection> {
     }
     if row.revision != revision || is_rolling_out(row) {
         return Err(Rejection::conflict(format!("{name} is being changed"))
-            .hint(format!("try again after `jaco wait {name}`")));
+            .hint(format!("try again after `jaco wait {name} --for running`")));
     }
     Ok(())
 }

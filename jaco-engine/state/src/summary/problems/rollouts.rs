@@ -128,6 +128,7 @@ impl DeploymentCheck<'_> {
         let stored = self.state.stored_revision(name, revision);
         let update = stored.and_then(|own| own.update.as_ref());
         let mut remedies = Vec::from_iter(self.suggest_data_rollback());
+        remedies.extend(self.suggest_earlier_data_rollback());
         if let Some(update) = update {
             title =
                 format!("The update of {name} ({}) has failed", units::join(update.builds.keys()));

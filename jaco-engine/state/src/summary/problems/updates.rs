@@ -119,6 +119,15 @@ impl DeploymentCheck<'_> {
         Some(Remedy::new(OperatorAction::RollbackWithData { deployment, revision: None }, effect))
     }
 
+    /// Advises to go further back if several versions have failed in a row.
+    pub(super) fn suggest_earlier_data_rollback(&self) -> Option<Remedy> {
+        let deployment = self.row.name.clone();
+        let last = self.state.find_safety_point(&deployment, None)?;
+        let revision = Some(self.state.find_earlier_safety_point(&deployment, last)?.revision);
+        let effect = "if an earlier failed version had damaged the data already";
+        Some(Remedy::new(OperatorAction::RollbackWithData { deployment, revision }, effect))
+    }
+
     /// Reports a rollback that has restored only a part of the data.
     pub(super) fn check_data_rollback(&self) -> Option<Symptom> {
         let name = &self.row.name;

@@ -63,6 +63,22 @@ impl Shop {
         started
     }
 
+    /// Publishes a build of the application, and crashes it until it has been rolled back.
+    async fn fail_update(&mut self) {
+        let digest = self.publish(APPLICATION);
+        self.try_update(UpdateOptions::new()).await.unwrap();
+        let crash = |own: &UpdateSite| {
+            for (at, container) in own.list_containers("web") {
+                let engine = own.site.cluster.host(at).engine();
+                if engine.find_image(&container.id).ends_with(&digest) {
+                    engine.exit(&container.id, 1);
+                }
+            }
+            own.is_healthy()
+        };
+        assert!(self.wait_until(crash).await, "{}", self.explain());
+    }
+
     async fn try_rollback(&self, revision: Option<u64>) -> Result<DataRollback, Error> {
         self.client()
             .rollback_with_data(&self.shop, &DataRollbackOptions::new().with_revision(revision))

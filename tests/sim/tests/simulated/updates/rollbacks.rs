@@ -152,3 +152,28 @@ async fn damaged_data_does_not_become_the_next_safety_point() {
     let refusal = shop.try_update(UpdateOptions::new()).await.unwrap_err();
     assert_contains(&refusal.to_string(), "has not recovered");
 }
+
+#[tokio::test(start_paused = true)]
+async fn after_several_failures_the_first_safety_point_is_named_too() {
+    let mut shop = Shop::start(json!({})).await;
+    for _ in 0..3 {
+        shop.fail_update().await;
+    }
+
+    let command = "jaco rollback shop --with-data --to 1";
+    assert_contains(&format!("{:?}", shop.list_problems().await), command);
+    assert_contains(&format!("{:?}", shop.roll_back().await.warnings), command);
+}
+
+#[tokio::test(start_paused = true)]
+async fn updates_skip_the_build_of_an_apply_that_was_rolled_back() {
+    let mut shop = Shop::start(json!({})).await;
+    shop.publish(DATABASE);
+    shop.check().await;
+    // The apply that adds a schedule saves the data too.
+    shop.change(&describe_shop(), json!({"updates": "@yearly"})).await;
+    shop.roll_back().await;
+
+    assert_eq!(shop.update().await.revision, None);
+    assert_eq!(shop.image("db").state, ImageUpdateState::Held);
+}

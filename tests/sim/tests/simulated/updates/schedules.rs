@@ -149,3 +149,18 @@ async fn wrong_settings_are_refused_with_their_cause() {
         assert_contains(&refusal.to_string(), cause);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_schedule_does_not_end_the_problem_of_a_failed_update() {
+    let mut shop = Shop::start(json!({"updates": "@hourly"})).await;
+    shop.fail_update().await;
+    let next = shop.publish(APPLICATION);
+    shop.skip(HOUR).await;
+    assert_contains(&shop.read_problem().await, "has failed");
+    assert!(!shop.runs("web", &next));
+
+    shop.roll_back().await;
+    shop.pass(Duration::from_mins(2)).await;
+    shop.skip(HOUR).await;
+    assert!(shop.runs("web", &next));
+}
