@@ -33,7 +33,7 @@ pub(super) fn hint<'k>(
         return Some(format!("did you mean `{k}`?"));
     }
     let mut all: Vec<&str> = known.into_iter().take(13).collect();
-    if all.is_empty() || all.len() > 12 {
+    if all.is_empty() || all.len() > 14 {
         return None;
     }
     all.sort_unstable();

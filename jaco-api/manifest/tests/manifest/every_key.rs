@@ -207,7 +207,7 @@ fn an_empty_value_is_reported_unless_it_has_a_meaning() {
             Value::String(_) => pointer.contains("/set/"),
             Value::Array(_) => {
                 let cors = ["methods", "headers", "expose_headers"];
-                ["services", "routes", "constraints", "remove", "copy_headers", "except"]
+                ["services", "routes", "constraints", "remove", "copy_headers", "except", "include"]
                     .contains(&key)
                     || (pointer.contains("/cors/") && cors.contains(&key))
             }
@@ -215,7 +215,7 @@ fn an_empty_value_is_reported_unless_it_has_a_meaning() {
                 let volumes = ["volumes", "data", "files", "cache"];
                 let headers = ["headers", "request", "response", "set"];
                 let defaults = ["previews", "failover", "history", "check"];
-                [volumes, headers, defaults].concat().contains(&key)
+                [volumes, headers, defaults].concat().contains(&key) || key == "updates"
             }
         }
     };

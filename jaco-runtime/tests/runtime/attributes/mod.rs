@@ -67,6 +67,7 @@ fn every_accepted_attribute_is_shown_by_a_test() {
         "the authentication of a route",
         "the options of previews",
         "a rate limit",
+        "the updates of jaco.yaml",
         "the CORS rules of a route",
     ];
     let shown: BTreeSet<&str> = rows().flat_map(|r| r.of).copied().collect();

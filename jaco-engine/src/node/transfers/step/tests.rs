@@ -7,8 +7,8 @@ use super::{
 };
 use crate::node::transfers::test_rows::{row, volume};
 
-const KINDS: [TransferKind; 9] =
-    [Move, Copy, Export, Clone, Import, Backup, Dump, Restore, Failover];
+const KINDS: [TransferKind; 10] =
+    [Move, Copy, Export, Clone, Import, Backup, Dump, Restore, Failover, SafetyPoint];
 
 /// The steps of the source and the target in each phase that a kind reaches. `watch` is a wait that
 /// fails the transfer if the other node is down; `wait` lasts.
@@ -57,6 +57,10 @@ const TABLE: &[(TransferKind, TransferPhase, &str, &str)] = &[
     (Failover, Queued,     "watch",      "check copy"),
     (Failover, Installing, "wait",       "install"),
     (Failover, Retiring,   "retire",     "wait"),
+
+    (SafetyPoint, Queued,  "check space", "watch"),
+    (SafetyPoint, Copying, "send",        "watch"),
+    (SafetyPoint, Stopped, "resume",      "watch"),
 ];
 
 fn row_in(kind: TransferKind, phase: TransferPhase) -> VolumeTransfer {
@@ -92,6 +96,7 @@ fn name_step(row: &VolumeTransfer, role: TransferRole) -> String {
         TransferStep::Report(TransferEvent::Stop) => "stop",
         TransferStep::Report(TransferEvent::Resume) => "resume",
         TransferStep::CheckCopy => "check copy",
+        TransferStep::CheckSpace => "check space",
         TransferStep::Send(_) => "send",
         TransferStep::Extract(_) => "extract",
         TransferStep::Archive(BackupContent::Files) => "archive files",
