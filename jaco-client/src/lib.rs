@@ -26,6 +26,7 @@ mod follow;
 mod forward;
 mod hint;
 mod images;
+mod last_deploys;
 mod local_file;
 mod logs;
 mod manifest;
@@ -81,6 +82,7 @@ pub use jaco_api::{
 pub use local_file::FileError;
 // For the command line, which writes other files in the same way.
 pub use images::registries::{NewRegistryLogin, RegistryLoginSet};
+pub use last_deploys::LastDeploy;
 #[doc(hidden)]
 pub use local_file::write_private;
 pub use logs::{LogBatch, LogGap, LogLine, LogQuery};

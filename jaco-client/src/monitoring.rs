@@ -5,7 +5,7 @@ use std::time::Duration;
 use jaco_api::{
     error::ErrorCode,
     manifest,
-    model::{DeploymentName, Difference, Explanation, Principal, Span, UsageHistory},
+    model::{DeploymentName, Difference, Explanation, Principal, Span, Timestamp, UsageHistory},
     pb::{self, monitoring_client::MonitoringClient},
 };
 use tonic::transport::Channel;
@@ -24,13 +24,17 @@ pub struct UsageQuery {
     pub deployment: Option<DeploymentName>,
     /// Adds up the services of each deployment.
     pub by_deployment: bool,
+    /// Returns the requests to each domain and the disks of the nodes, instead of the services.
+    pub by_site: bool,
+    /// The end of the period, instead of now. The period must still begin within the last week.
+    pub until: Option<Timestamp>,
 }
 
 impl UsageQuery {
     /// Selects all nodes and services.
     #[must_use]
     pub fn new(period: Duration, points: u32) -> Self {
-        Self { period, points, deployment: None, by_deployment: false }
+        Self { period, points, deployment: None, by_deployment: false, by_site: false, until: None }
     }
 }
 
@@ -62,6 +66,8 @@ impl Client {
             start: 0,
             deployment: query.deployment.as_ref().map(ToString::to_string),
             by_deployment: query.by_deployment,
+            by_site: query.by_site,
+            until: query.until.map(|at| at.0),
         };
         Ok(self
             .call(Idempotent::Yes, &request, |c, r| async move { service(c).history(r).await })

@@ -28,6 +28,8 @@ pub struct MonitoringTables {
     pub explanations: Vec<pb::Explanation>,
     /// The usage for every query.
     pub history: pb::UsageHistory,
+    /// The last deploy of each deployment.
+    pub deploys: Vec<pb::LastDeploy>,
     /// The targets of notifications.
     pub targets: Vec<pb::NotificationTarget>,
 }
@@ -111,6 +113,13 @@ impl Troubleshooting for FakeCluster {
     }
 
     /// The silence counts from the beginning of the problem, because the fake cluster has no clock.
+    async fn list_deploys(
+        &self,
+        r: Request<pb::ListDeploysRequest>,
+    ) -> Answer<pb::ListDeploysResponse> {
+        self.monitor(&r, "list deploys", |t| pb::ListDeploysResponse { deploys: t.deploys.clone() })
+    }
+
     async fn silence(&self, r: Request<pb::SilenceRequest>) -> Answer<pb::SilenceResponse> {
         let pb::SilenceRequest { problem: id, duration_ms, .. } = r.get_ref();
         self.monitor(&r, "silence", |t| {

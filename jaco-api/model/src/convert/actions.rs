@@ -83,6 +83,18 @@ impl From<OperatorAction> for pb::OperatorAction {
                 revision: revision.unwrap_or(0),
                 ..of_deployment("rollback_with_data", &deployment)
             },
+            Action::Stop { deployment } => of_deployment("stop", &deployment),
+            Action::Start { deployment } => of_deployment("start", &deployment),
+            Action::BeginMaintenance { deployment } => {
+                of_deployment("begin_maintenance", &deployment)
+            }
+            Action::DeleteWithVolumes { deployment } => {
+                of_deployment("delete_with_volumes", &deployment)
+            }
+            Action::Undelete { volume, copy } => {
+                Self { value: copy.to_string(), ..of_name("undelete", volume.as_str()) }
+            }
+            Action::Silence { problem } => of_name("silence", problem.as_str()),
             Action::ShowRepo { repo } => of_name("show_repo", repo.as_str()),
             Action::ShowBuildLog { repo, deployment } => {
                 Self { name: repo.into(), ..of_deployment("show_build_log", &deployment) }
@@ -160,6 +172,12 @@ impl TryFrom<pb::OperatorAction> for OperatorAction {
                 deployment: deployment()?,
                 revision: (message.revision > 0).then_some(message.revision),
             },
+            "stop" => Self::Stop { deployment: deployment()? },
+            "start" => Self::Start { deployment: deployment()? },
+            "begin_maintenance" => Self::BeginMaintenance { deployment: deployment()? },
+            "delete_with_volumes" => Self::DeleteWithVolumes { deployment: deployment()? },
+            "undelete" => Self::Undelete { volume: name.into(), copy: message.value.into() },
+            "silence" => Self::Silence { problem: name },
             "show_repo" => Self::ShowRepo { repo: parse("name", &name)? },
             "show_build_log" => {
                 Self::ShowBuildLog { repo: parse("name", &name)?, deployment: deployment()? }

@@ -119,6 +119,8 @@ impl From<UsageHistory> for pb::UsageHistory {
             nodes: convert_values(history.nodes),
             services: convert_values(history.services),
             missing_nodes: history.missing_nodes,
+            sites: convert_values(history.sites),
+            disks: history.disks,
         }
     }
 }
@@ -131,6 +133,8 @@ impl From<pb::UsageHistory> for UsageHistory {
             nodes: convert_values(message.nodes),
             services: convert_values(message.services),
             missing_nodes: message.missing_nodes,
+            sites: convert_values(message.sites),
+            disks: message.disks,
         }
     }
 }

@@ -50,6 +50,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.Monitoring", "Problems" | "Explain" | "History" | "Identify")
         // The role depends on the action: the handler checks the request.
         | ("jaco.v1.Troubleshooting", "DryRun")
+        | ("jaco.v1.Troubleshooting", "ListDeploys")
         | ("jaco.v1.Routes", "Inspect")
         | ("jaco.v1.Updates", "List")
         | ("jaco.v1.Repos", "List" | "ReadBuildLog")

@@ -19,8 +19,8 @@ use jaco_model::{
 
 use self::rings::UsageRings;
 
-/// The name has the version of the format.
-const FILE_NAME: &str = "usage.1";
+/// The version of the format, which is the extension of the file.
+const FORMAT: &str = "1";
 const WRITE_BUFFER_BYTES: usize = 64 << 10;
 
 /// The time series of one node.
@@ -31,10 +31,10 @@ pub struct UsageStore {
 }
 
 impl UsageStore {
-    /// Creates an empty store for a directory, which need not exist yet.
+    /// Creates an empty store with a name in a directory, which need not exist yet.
     #[must_use]
-    pub fn new(directory: &Path) -> Self {
-        Self { file: directory.join(FILE_NAME), rings: Mutex::default() }
+    pub fn new(directory: &Path, name: &str) -> Self {
+        Self { file: directory.join(name).with_extension(FORMAT), rings: Mutex::default() }
     }
 
     /// Replaces the series with the saved ones, which blocks. If they cannot be read, it logs that

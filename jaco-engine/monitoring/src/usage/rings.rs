@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 /// Beyond this number, the series that has been idle for the longest time is dropped.
 const MAX_SERIES: usize = 512;
-/// The name of the node's own series. The others are called `deployment/service`.
+/// The name of the node's own series. The others are called `deployment/service` or `deployment/domain`.
 const NODE: &str = "";
 
 /// The samples of one step.
@@ -196,7 +196,7 @@ mod tests {
             period_ms: u64::from(hours) * HOUR,
             points: hours,
             by_deployment: true,
-            deployment: None,
+            ..Default::default()
         };
         rings.read(&request).services["shop"]
             .points

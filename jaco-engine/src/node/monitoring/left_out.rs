@@ -54,7 +54,7 @@ pub(super) mod usage {
     pub(crate) struct UsageStore;
 
     impl UsageStore {
-        pub(crate) fn new(_directory: &Path) -> Self {
+        pub(crate) fn new(_directory: &Path, _name: &str) -> Self {
             Self
         }
 

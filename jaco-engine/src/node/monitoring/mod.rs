@@ -56,6 +56,8 @@ pub(crate) struct NodeMonitoring {
     /// A directory directly in the data directory, which need not exist yet.
     directory: PathBuf,
     history: usage::UsageStore,
+    /// The requests by domain. Version 0.1.2 would take them for services if they shared its file.
+    sites: usage::UsageStore,
     archive: archive::NodeLogArchive,
     pub(super) latest: Mutex<LatestUsage>,
     checks: Mutex<checks::CheckResults>,
@@ -66,7 +68,8 @@ pub(crate) struct NodeMonitoring {
 impl NodeMonitoring {
     pub(super) fn new(directory: PathBuf, archive_bytes: u64) -> Self {
         Self {
-            history: usage::UsageStore::new(&directory),
+            history: usage::UsageStore::new(&directory, "usage"),
+            sites: usage::UsageStore::new(&directory, "sites"),
             archive: archive::NodeLogArchive::new(directory.join("logs"), archive_bytes),
             directory,
             latest: Mutex::default(),
@@ -98,7 +101,16 @@ impl NodeMonitoring {
 impl OwnMonitoring for NodeMonitoring {
     #[cfg(feature = "usage-history")]
     fn read_history(&self, request: &pb::UsageHistoryRequest) -> Result<UsageHistory, ApiError> {
-        Ok(self.history.read(request))
+        if !request.by_site {
+            return Ok(self.history.read(request));
+        }
+
+        let mut history = self.sites.read(request);
+        history.sites = std::mem::take(&mut history.services);
+        let latest = self.latest.lock_anyway();
+        let fullest = latest.disks.iter().map(|(_, share)| *share).reduce(f32::max);
+        history.disks.extend(fullest.map(|share| (String::new(), share)));
+        Ok(history)
     }
 
     #[cfg(not(feature = "usage-history"))]

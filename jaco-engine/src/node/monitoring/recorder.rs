@@ -40,6 +40,7 @@ impl NodeMonitoring {
         clock: Arc<dyn Clock>,
     ) {
         self.history.load();
+        self.sites.load();
         let _guard = RecordingGuard(Arc::clone(&self));
         let mut sampler = UsageSampler::new(membership.id, Arc::clone(&runtime), ingress);
 
@@ -62,10 +63,11 @@ impl NodeMonitoring {
         }
     }
 
-    fn record_sample(&self, now: Timestamp, UsageSample { node, services }: UsageSample) {
+    fn record_sample(&self, now: Timestamp, UsageSample { node, services, sites }: UsageSample) {
         // A sample describes the step that has just ended.
         let middle_of_step = Timestamp(now.0.saturating_sub(SAMPLE_INTERVAL_MS / 2));
         self.history.record(middle_of_step, node, &services);
+        self.sites.record(middle_of_step, node, &sites);
 
         let mut points = services;
         points.insert(String::new(), node);
@@ -89,8 +91,10 @@ impl NodeMonitoring {
     fn prune_and_save(&self, state: &State) {
         let exists = |name: &str| name.parse().is_ok_and(|name| state.deployment(&name).is_some());
         self.history.retain(exists);
+        self.sites.retain(exists);
         self.archive.retain(exists);
         self.history.save();
+        self.sites.save();
     }
 }
 
@@ -106,6 +110,7 @@ impl Drop for RecordingGuard {
         let has_sampled = !latest.points.is_empty();
         if has_sampled {
             self.0.history.save();
+            self.0.sites.save();
         }
     }
 }

@@ -20,6 +20,8 @@ type ServiceUsage = BTreeMap<String, UsagePoint>;
 pub(super) struct UsageSample {
     pub(super) node: UsagePoint,
     pub(super) services: ServiceUsage,
+    /// The requests by `deployment/domain`.
+    pub(super) sites: ServiceUsage,
 }
 
 /// Remembers the counters of the previous sample.
@@ -62,14 +64,15 @@ impl UsageSampler {
         self.sampled_at = Instant::now();
 
         let mut services = ServiceUsage::new();
-        self.sample_routes(seconds, &mut services);
+        let mut sites = ServiceUsage::new();
+        self.sample_routes(seconds, &mut services, &mut sites);
         let containers = self.sample_containers(state, now, seconds, &mut services);
         if timeout(ENGINE_TIMEOUT, containers).await.is_err() {
             tracing::debug!("the container engine did not report the usage of all containers");
         }
 
         let node = self.sample_node(state, &services);
-        UsageSample { node, services }
+        UsageSample { node, services, sites }
     }
 
     /// Returns the sum of the services, but with the CPU and memory of the whole host.
@@ -90,7 +93,12 @@ impl UsageSampler {
         total
     }
 
-    fn sample_routes(&mut self, seconds: f32, services: &mut ServiceUsage) {
+    fn sample_routes(
+        &mut self,
+        seconds: f32,
+        services: &mut ServiceUsage,
+        sites: &mut ServiceUsage,
+    ) {
         let previous = std::mem::take(&mut self.routes);
         for (route, stats) in self.ingress.stats() {
             let before = previous.get(&route).copied().unwrap_or_default();
@@ -104,11 +112,14 @@ impl UsageSampler {
             let requests = measure_growth(before.requests, after.requests);
             if requests > 0.0 {
                 let micros = measure_growth(before.duration_micros, after.duration_micros);
-                let name = format!("{}/{}", route.deployment, route.service);
-                let point = services.entry(name).or_default();
-                point.requests += requests / seconds;
-                point.errors += measure_growth(before.errors, after.errors) / seconds;
-                point.request_time += micros / seconds / 1e6;
+                let mut point = UsagePoint::default();
+                point.requests = requests / seconds;
+                point.errors = measure_growth(before.errors, after.errors) / seconds;
+                point.request_time = micros / seconds / 1e6;
+
+                let RouteKey { deployment, service, domain, .. } = &route;
+                *services.entry(format!("{deployment}/{service}")).or_default() += point;
+                *sites.entry(format!("{deployment}/{domain}")).or_default() += point;
             }
             self.routes.insert(route, after);
         }

@@ -42,7 +42,9 @@ impl State {
     }
 
     /// Returns a revision or, if it only scales another one, the last one before it that does not.
-    pub(crate) fn revision_before_scaling(
+    #[doc(hidden)]
+    #[must_use]
+    pub fn revision_before_scaling(
         &self,
         name: &DeploymentName,
         number: u64,

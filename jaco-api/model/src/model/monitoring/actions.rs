@@ -94,6 +94,18 @@ pub enum OperatorAction {
     Update { deployment: DeploymentName, service: Option<ServiceName> },
     /// Restores the safety point of a revision, or else the safety point of the last update.
     RollbackWithData { deployment: DeploymentName, revision: Option<u64> },
+    /// Stops all replicas of a deployment.
+    Stop { deployment: DeploymentName },
+    /// Starts a stopped deployment.
+    Start { deployment: DeploymentName },
+    /// Begins maintenance mode for all clients.
+    BeginMaintenance { deployment: DeploymentName },
+    /// Deletes a deployment, and moves its volumes to the trash.
+    DeleteWithVolumes { deployment: DeploymentName },
+    /// Takes a volume out of the trash.
+    Undelete { volume: VolumeId, copy: CopyId },
+    /// Turns off the messages of the problem with this id.
+    Silence { problem: String },
 }
 
 impl OperatorAction {
@@ -182,6 +194,14 @@ impl fmt::Display for OperatorAction {
             Self::RollbackWithData { deployment, revision: None } => {
                 write!(f, "rollback {deployment} --with-data")
             }
+            Self::Stop { deployment } => write!(f, "stop {deployment}"),
+            Self::Start { deployment } => write!(f, "start {deployment}"),
+            Self::BeginMaintenance { deployment } => write!(f, "maintenance {deployment} on"),
+            Self::DeleteWithVolumes { deployment } => write!(f, "delete {deployment} --volumes"),
+            Self::Undelete { volume, copy } => {
+                write!(f, "volume undelete {} --copy {}", quote(volume), quote(copy))
+            }
+            Self::Silence { problem } => write!(f, "problems silence {} --for 1h", quote(problem)),
             Self::ShowRepo { repo } => write!(f, "repo show {repo}"),
             Self::ShowBuildLog { repo, deployment } => write!(f, "repo logs {repo} {deployment}"),
             Self::SyncRepo { repo, deployment, allow, force } => {

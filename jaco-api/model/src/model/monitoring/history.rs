@@ -132,4 +132,10 @@ pub struct UsageHistory {
     pub services: BTreeMap<String, UsageSeries>,
     /// The nodes whose share is missing, because they are down or too old.
     pub missing_nodes: Vec<String>,
+    /// The requests to each `deployment/domain`, if they were asked for.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sites: BTreeMap<String, UsageSeries>,
+    /// The share of each node's fullest disk that is used now. It comes with `sites`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub disks: BTreeMap<String, f32>,
 }

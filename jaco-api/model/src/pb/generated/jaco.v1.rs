@@ -8853,6 +8853,28 @@ pub mod logs_server {
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListDeploysRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListDeploysResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub deploys: ::prost::alloc::vec::Vec<LastDeploy>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LastDeploy {
+    #[prost(string, tag = "1")]
+    pub deployment: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub author: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub at: u64,
+    #[prost(string, optional, tag = "4")]
+    pub commit: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub preview_of: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, optional, tag = "6")]
+    pub expires_at: ::core::option::Option<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProblemsRequest {
     /// Also lists the problems that have ended at or after this time.
     #[prost(uint64, optional, tag = "1")]
@@ -9002,7 +9024,7 @@ pub struct Explanation {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UsageHistoryRequest {
-    /// The length of the period, which ends now.
+    /// The length of the period.
     #[prost(uint64, tag = "1")]
     pub period_ms: u64,
     /// The largest number of points, up to 240.
@@ -9017,6 +9039,12 @@ pub struct UsageHistoryRequest {
     /// Adds up the services of each deployment.
     #[prost(bool, tag = "5")]
     pub by_deployment: bool,
+    /// Returns `sites` and `disks` instead of `services`.
+    #[prost(bool, tag = "6")]
+    pub by_site: bool,
+    /// The end of the period, if it is in the past.
+    #[prost(uint64, optional, tag = "7")]
+    pub until: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UsageHistory {
@@ -9037,6 +9065,18 @@ pub struct UsageHistory {
     >,
     #[prost(string, repeated, tag = "5")]
     pub missing_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The requests by `deployment/domain`.
+    #[prost(btree_map = "string, message", tag = "6")]
+    pub sites: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        UsageSeries,
+    >,
+    /// The share of each node's fullest disk that is used now.
+    #[prost(btree_map = "string, float", tag = "7")]
+    pub disks: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        f32,
+    >,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UsageSeries {
@@ -10291,6 +10331,31 @@ pub mod troubleshooting_client {
                 .insert(GrpcMethod::new("jaco.v1.Troubleshooting", "Silence"));
             self.inner.unary(req, path, codec).await
         }
+        /// Says who has deployed the version that each deployment runs.
+        pub async fn list_deploys(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListDeploysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDeploysResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Troubleshooting/ListDeploys",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Troubleshooting", "ListDeploys"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -10317,6 +10382,14 @@ pub mod troubleshooting_server {
             &self,
             request: tonic::Request<super::SilenceRequest>,
         ) -> std::result::Result<tonic::Response<super::SilenceResponse>, tonic::Status>;
+        /// Says who has deployed the version that each deployment runs.
+        async fn list_deploys(
+            &self,
+            request: tonic::Request<super::ListDeploysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDeploysResponse>,
+            tonic::Status,
+        >;
     }
     #[derive(Debug)]
     pub struct TroubleshootingServer<T> {
@@ -10469,6 +10542,51 @@ pub mod troubleshooting_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SilenceSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Troubleshooting/ListDeploys" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListDeploysSvc<T: Troubleshooting>(pub Arc<T>);
+                    impl<
+                        T: Troubleshooting,
+                    > tonic::server::UnaryService<super::ListDeploysRequest>
+                    for ListDeploysSvc<T> {
+                        type Response = super::ListDeploysResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListDeploysRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Troubleshooting>::list_deploys(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListDeploysSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -162,6 +162,23 @@ impl<'a> DryRun<'a> {
                 admission::permit_change(who, deployment)?;
                 UpdateMode::Maintain(deployment.clone(), None).into()
             }
+            Action::BeginMaintenance { deployment } => {
+                admission::permit_change(who, deployment)?;
+                UpdateMode::Maintain(deployment.clone(), Some(Vec::new())).into()
+            }
+            Action::Stop { deployment } => {
+                admission::set_stopped(state, who, deployment.clone(), true)?
+            }
+            Action::Start { deployment } => {
+                admission::set_stopped(state, who, deployment.clone(), false)?
+            }
+            Action::DeleteWithVolumes { deployment } => {
+                admission::delete(state, who, deployment.clone(), true)?
+            }
+            Action::Silence { problem } => {
+                super::MonitoringService(Arc::clone(self.api)).permit_silence(who, problem)?;
+                return Ok(Vec::new());
+            }
             Action::Drill { deployment } => {
                 admission::permit_role(who, Role::Admin)?;
                 admission::require_feature(state, Feature::ApplicationRecovery, "drills")?;
@@ -291,6 +308,11 @@ impl<'a> DryRun<'a> {
             Action::Move { volume } => of_volume(TransferKind::Move, volume),
             Action::Promote { volume } => of_volume(TransferKind::Failover, volume),
             Action::Restore { volume } => of_volume(TransferKind::Restore, volume),
+            Action::Undelete { volume, copy } => pb::StartTransfersRequest {
+                trash: true,
+                copy: Some(copy.to_string()),
+                ..of_volume(TransferKind::Restore, volume)
+            },
             Action::RestoreLost { deployment } => pb::StartTransfersRequest {
                 kind: TransferKind::Restore.to_string(),
                 deployment: Some(deployment.to_string()),

@@ -20,14 +20,17 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Changes a request so that its steps are multiples of recorded ones, and returns the step.
 fn align(request: &mut pb::UsageHistoryRequest, now: Timestamp) -> Result<Span, ApiError> {
     let period = request.period_ms.max(1);
-    let recorded = USAGE_RESOLUTIONS.iter().find(|(_, kept)| period <= kept.0);
+    let until = request.until.map_or(now.0, |until| until.min(now.0));
+    let age = period.saturating_add(now.0 - until);
+    let recorded = USAGE_RESOLUTIONS.iter().find(|(_, kept)| age <= kept.0);
     let (unit, _) = recorded.ok_or_else(|| {
         ApiError::new(ErrorCode::ValidationFailed, "nodes keep their usage for 7 days")
             .with("hint", "choose a shorter period")
     })?;
     let step = period.div_ceil(request.points.clamp(1, MAX_POINTS).into()).next_multiple_of(unit.0);
     // The last step has at least one sample of every node.
-    let end = now.0.saturating_sub(USAGE_RESOLUTIONS[0].0.0 + 1000).next_multiple_of(step);
+    let end =
+        now.0.saturating_sub(USAGE_RESOLUTIONS[0].0.0 + 1000).min(until).next_multiple_of(step);
     request.points = period.div_ceil(step) as u32;
     request.period_ms = period.next_multiple_of(step);
     request.start = end.saturating_sub(request.period_ms);
@@ -60,9 +63,11 @@ pub(super) async fn collect(
         series.cpu_limit_millis = Some(node.facts.cpu_millis);
         series.memory_limit_bytes = Some(node.facts.memory_bytes);
         all.nodes.insert(node.name.to_string(), series);
-        for (name, series) in
-            own.services.into_iter().filter(|(name, _)| visible.includes_part(name))
-        {
+        all.disks.extend(own.disks.into_values().map(|share| (node.name.to_string(), share)));
+
+        // A node before 0.1.3 has no sites, and sends its services instead.
+        let shares = if request.by_site { own.sites } else { own.services };
+        for (name, series) in shares.into_iter().filter(|(name, _)| visible.includes_part(name)) {
             all.services.entry(name).or_default().add_points(&series.points);
         }
     }
@@ -74,7 +79,9 @@ pub(super) async fn collect(
         .map(|node| node.name.to_string())
         .filter(|name| !all.nodes.contains_key(name))
         .collect();
-    if !request.by_deployment {
+    if request.by_site {
+        all.sites = std::mem::take(&mut all.services);
+    } else if !request.by_deployment {
         add_limits(&mut all, &membership, &state, |name| {
             visible.includes_part(name) && request.deployment.iter().all(|only| only == name)
         });

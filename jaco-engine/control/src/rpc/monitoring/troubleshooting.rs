@@ -24,8 +24,9 @@ const MAX_SILENCE: Span = Span::secs(30 * 86_400);
 
 impl MonitoringService {
     /// Checks that a problem exists, and that the caller may change everything that it is about.
-    fn permit_silence(&self, who: &Principal, id: &str) -> Result<(), ApiError> {
+    pub(super) fn permit_silence(&self, who: &Principal, id: &str) -> Result<(), ApiError> {
         let (membership, state) = self.0.state()?;
+        admission::require_feature(&state, Feature::ProblemRecords, "silences")?;
         let now = self.0.clock.now();
         let symptoms = consult_records(&state, list_symptoms(&membership, &state, now), now);
 
@@ -69,14 +70,39 @@ impl Troubleshooting for MonitoringService {
         Ok(Response::new(pb::DryRunResponse { warnings }))
     }
 
+    async fn list_deploys(
+        &self,
+        request: Request<pb::ListDeploysRequest>,
+    ) -> Result<Response<pb::ListDeploysResponse>, Status> {
+        let visible = VisibleDeployments::of(&caller(&request)?);
+        let (_, state) = self.0.state()?;
+
+        let mut deploys = Vec::new();
+        for row in state.deployments().filter(|row| visible.includes(&row.name)) {
+            let Some(revision) = state.revision_before_scaling(&row.name, row.revision) else {
+                continue;
+            };
+            let commit = revision.commit.as_ref();
+            let lease = state.preview(&row.name);
+            deploys.push(pb::LastDeploy {
+                deployment: row.name.to_string(),
+                author: revision.actor.identity.to_string(),
+                at: revision.at.0,
+                commit: commit.map(|commit| commit.short_id().to_owned()),
+                preview_of: lease.map(|lease| lease.of.to_string()),
+                expires_at: lease.map(|lease| lease.expires_at.0),
+            });
+        }
+        Ok(Response::new(pb::ListDeploysResponse { deploys }))
+    }
+
     async fn silence(
         &self,
         request: Request<pb::SilenceRequest>,
     ) -> Result<Response<pb::SilenceResponse>, Status> {
         let who = caller(&request)?;
         let pb::SilenceRequest { problem, duration_ms, request_id } = request.into_inner();
-        let (membership, state) = self.0.state()?;
-        admission::require_feature(&state, Feature::ProblemRecords, "silences")?;
+        let membership = self.0.membership()?;
         require_leader(&membership)?;
 
         let duration = Span(duration_ms);
