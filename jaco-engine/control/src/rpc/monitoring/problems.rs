@@ -1,13 +1,13 @@
 //! Lists the problems that a caller may see, with the remedies that the caller may use.
 
-use std::{sync::Arc, time::Duration};
+use std::{cell::LazyCell, sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        ClusterProblem, Feature, OperatorAction, Principal, ProblemKind, ProblemSubject, RaftRole,
-        Timestamp,
+        ClusterProblem, DeploymentName, Feature, OperatorAction, Principal, ProblemKind,
+        ProblemSubject, RaftRole, Timestamp,
     },
     pb,
 };
@@ -166,8 +166,15 @@ pub(super) async fn respond(
 fn hide_others(state: &State, visible: &VisibleDeployments, problem: &mut ClusterProblem) -> bool {
     let concerns_cluster = problem.deployments.is_empty();
     let since = problem.since;
-    problem.deployments.retain(|name| {
+    let is_own = |name: &DeploymentName| {
         visible.includes(name) && state.deployment(name).is_some_and(|row| row.created_at <= since)
+    };
+    problem.deployments.retain(is_own);
+    let entrances = LazyCell::new(|| state.list_served_entrances());
+    problem.effect_ids.retain(|id| match ProblemSubject::from_id(id) {
+        Some(ProblemSubject::Service { deployment, .. }) => is_own(&deployment),
+        Some(other) => entrances.get(&other).is_some_and(|to| is_own(to.deployment)),
+        None => false,
     });
     concerns_cluster || !problem.deployments.is_empty()
 }

@@ -197,6 +197,7 @@ pub(super) fn list_without_symptom(
         let origin = origin.and_then(ProblemSubject::from_id);
         let mut symptom = Symptom::from_problem(problem, subject).with_origin(origin);
         symptom.problem.effects.clear();
+        symptom.problem.effect_ids.clear();
         Some((symptom, health))
     };
     ids.into_iter().filter_map(recall).collect()

@@ -24,6 +24,8 @@ use crate::{
 pub const HOLD_TIME: Duration = Duration::from_secs(60);
 /// The time for which an effect must outlast its cause to get a record of its own.
 const INDEPENDENCE_TIME: Duration = Duration::from_secs(30);
+/// The number of effects that stay on record for a problem.
+const MAX_RECORDED_EFFECTS: usize = 32;
 
 /// The monotonic times at which a problem was first seen in its current conditions.
 #[derive(Debug, Clone, Copy)]
@@ -203,8 +205,14 @@ fn build_record(
     origin: Option<String>,
     recorded: Option<&OpenProblem>,
 ) -> OpenProblem {
-    // The record keeps no effects, because it is shown to callers who may see only some of them.
+    // The record keeps only the ids of the effects, which can be filtered for each caller.
     let mut problem = symptom.problem.clone();
+    problem.effect_ids = recorded.map(|own| own.problem.effect_ids.clone()).unwrap_or_default();
+    for id in cause.iter().flat_map(|cause| &cause.problem.effect_ids) {
+        if problem.effect_ids.len() < MAX_RECORDED_EFFECTS {
+            problem.effect_ids.insert(id.clone());
+        }
+    }
     problem.remedies.retain(|remedy| remedy.action.is_inspection());
     problem.is_critical |= cause.is_some_and(|cause| cause.problem.is_critical);
     problem.is_critical |= recorded.is_some_and(|record| record.problem.is_critical);
@@ -220,6 +228,7 @@ fn differs(old: &OpenProblem, new: &OpenProblem) -> bool {
             problem.recovered_at.is_some(),
             problem.ended_at.is_some(),
             origin.is_some(),
+            problem.effect_ids.len(),
         )
     };
     summarize(old) != summarize(new) || old.problem.kind != new.problem.kind
