@@ -34,6 +34,7 @@ pub(super) fn post(
         "timestamp": at,
         "cluster": origin.cluster,
         "dashboard_url": origin.dashboard_url,
+        "incident_url": super::wording::link_incident(message, origin),
         "data": data,
     });
     let body = body.to_string();

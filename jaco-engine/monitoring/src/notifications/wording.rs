@@ -1,7 +1,9 @@
 //! Words a message for people, within the length limits of all targets. Pure.
 
+use jaco_https::reqwest::Url;
 use jaco_model::model::{
-    DeployNotice, MessageOrigin, Notification, QueuedMessage, Timestamp, is_deceptive, units,
+    DeployNotice, MessageOrigin, Notification, ProblemSubject, QueuedMessage, Timestamp,
+    is_deceptive, units,
 };
 
 // Slack allows 150 characters in a header, and 3,000 in a section. Telegram allows 4,096 in all.
@@ -25,7 +27,7 @@ pub(super) struct MessageText {
     pub(super) subject: String,
     pub(super) body: String,
     pub(super) urgency: Urgency,
-    /// The URL of the dashboard. It is not in the body, because some targets show it as a link.
+    /// The URL of the incident or the dashboard. It is not in the body, because some targets show it as a link.
     pub(super) link: Option<String>,
 }
 
@@ -42,7 +44,7 @@ impl MessageText {
             subject: shorten(&title, MAX_SUBJECT_BYTES),
             body: lines.join("\n"),
             urgency,
-            link: origin.dashboard_url.clone(),
+            link: link_incident(message, origin).or_else(|| origin.dashboard_url.clone()),
         }
     }
 
@@ -53,6 +55,24 @@ impl MessageText {
             None => self.body.clone(),
         }
     }
+}
+
+/// Returns the URL of a problem's page in the dashboard.
+pub(super) fn link_incident(message: &QueuedMessage, origin: &MessageOrigin) -> Option<String> {
+    let QueuedMessage::Problem(notification) = message else { return None };
+    let problem = &notification.problem;
+    let mut url = Url::parse(origin.dashboard_url.as_ref()?).ok()?;
+    // The dashboard has the root of its origin, so any other URL leads to a page of the operator's.
+    if url.path() != "/" || problem.about() == Some(ProblemSubject::TestMessage) {
+        return None;
+    }
+
+    // The dashboard replaces the first segment with the path of the user's session.
+    url.set_path("/go/incident");
+    url.query_pairs_mut()
+        .append_pair("name", &problem.id)
+        .append_pair("at", &problem.since.0.to_string());
+    Some(url.into())
 }
 
 /// A title, the lines below it, and their urgency.
