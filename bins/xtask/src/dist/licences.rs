@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::{
     error::{Result, TaskError},
-    machine::cargo,
+    machine::{cargo, workspace},
     programs::output,
 };
 
@@ -36,9 +36,12 @@ pub(super) fn of_dependencies() -> Result<String> {
             texts.entry(licence).or_default().insert(name.clone());
         }
     }
+    for licence in read_licences(&workspace().join("jaco-dashboard/assets/vendor")) {
+        texts.entry(licence).or_default().insert("xterm.js (MIT)".to_owned());
+    }
     let mut texts: Vec<_> = texts.into_iter().map(|(text, names)| (names, text)).collect();
     texts.sort();
-    let mut all = "jaco and jacod contain these crates under these licences.\n".to_owned();
+    let mut all = "jaco and jacod contain these libraries under these licences.\n".to_owned();
     for (names, text) in texts {
         let names: Vec<String> = names.into_iter().collect();
         let _ = write!(all, "\n{}\n{}\n\n{}\n", "=".repeat(80), names.join("\n"), text.trim_end());
