@@ -1,9 +1,10 @@
 // Keeps the page current. It polls, because a stream per tab would use up the six connections that
 // a browser allows.
-"use strict";
 
 const MAX_LOG_LINES = 2000;
 const FETCH_TIMEOUT_MS = 20000;
+// The interval at which a hidden or unchanging page updates its title and its icon.
+const PULSE_MS = 10000;
 // The log is followed while it is scrolled to within this distance of its end.
 const FOLLOW_MARGIN_PIXELS = 40;
 
@@ -11,6 +12,8 @@ const main = document.querySelector("main");
 const log = document.getElementById("log");
 const offline = document.getElementById("offline");
 let updatedAt = new Date();
+// The last response, to which the next one refers. See `delta.rs`.
+let received = { version: 0, pieces: [] };
 
 // Changes only what differs, so that focus, selection and input survive.
 function morph(old, next) {
@@ -25,7 +28,8 @@ function morph(old, next) {
   }
 
   for (const { name } of [...old.attributes]) {
-    if (!next.hasAttribute(name)) old.removeAttribute(name);
+    // Only the user opens and closes details.
+    if (name !== "open" && !next.hasAttribute(name)) old.removeAttribute(name);
   }
   for (const { name, value } of next.attributes) old.setAttribute(name, value);
 
@@ -55,44 +59,74 @@ function appendLines(page) {
 }
 
 function isPaused() {
-  if (document.hidden) return true;
+  if (document.hidden || !main.dataset.refresh) return true;
   if (!log) return false;
 
   return log.scrollHeight - log.scrollTop - log.clientHeight > FOLLOW_MARGIN_PIXELS;
 }
 
-async function update() {
-  const url = log ? log.dataset.next : location.href;
-  const response = await fetch(url, { signal: AbortSignal.timeout(FETCH_TIMEOUT_MS) });
+async function fetchPage(url) {
+  const response = await fetch(url, {
+    headers: { "jaco-version": received.version },
+    signal: AbortSignal.timeout(FETCH_TIMEOUT_MS),
+  });
 
-  // The session or the subject of the page is gone, and the server says which.
-  if ([401, 403, 404].includes(response.status)) return location.reload();
+  // The session or the subject of the page is gone, and the server says which. Unlike a reload,
+  // this never sends a form again.
+  if ([401, 403, 404].includes(response.status)) {
+    location.replace(location.pathname + location.search);
+  }
   if (!response.ok) throw new Error(response.statusText);
 
-  const page = new DOMParser().parseFromString(await response.text(), "text/html");
-  // The page of an error gives way to the real one, which may have a log or no updates.
-  if (page.title !== document.title) return location.reload();
+  const { version, edits } = await response.json();
+  const expand = (edit) => (Array.isArray(edit) ? received.pieces.slice(...edit) : edit);
+  received = { version, pieces: edits.flatMap(expand) };
+  return new DOMParser().parseFromString(received.pieces.join(">"), "text/html");
+}
 
-  if (!log) morph(main, page.querySelector("main"));
-  else if (!isPaused()) appendLines(page);
-  if (log) morph(main.querySelector(".current"), page.querySelector(".current"));
+function showContent(page) {
+  if (log) return isPaused() || appendLines(page);
+  // The page of an error gives way to the real one.
+  if (page.getElementById("log")) return location.reload();
 
+  const squares = locateSquares();
+  morph(main, page.querySelector("main"));
+  animateSquares(squares);
+  highlightGroup();
+  drawCursors();
+}
+
+async function update() {
+  const isPulse = isPaused();
+  const page = await fetchPage(isPulse ? "./pulse" : (log?.dataset.next ?? location.href));
+  if (!isPulse) showContent(page);
+
+  for (const part of ["link[rel=icon]", "#trouble", ".current"]) {
+    morph(document.querySelector(part), page.querySelector(part));
+  }
+  const count = page.getElementById("trouble").textContent;
+  document.title = `${count && `(${count}) `}${main.dataset.title} · JACO`;
   updatedAt = new Date();
   offline.textContent = "";
 }
 
+function showOffline() {
+  const time = updatedAt.toLocaleTimeString();
+  offline.textContent = `No connection to the cluster. This page is from ${time}.`;
+  document.title = `(offline) ${main.dataset.title} · JACO`;
+}
+
 async function follow() {
-  if (log) new ResizeObserver(() => (log.scrollTop = log.scrollHeight)).observe(log);
+  const moment = log?.querySelector(".moment");
+  if (moment) log.scrollTop = moment.offsetTop - log.clientHeight / 2;
+  else if (log) new ResizeObserver(() => (log.scrollTop = log.scrollHeight)).observe(log);
 
-  while (main.dataset.refresh) {
-    await new Promise((resume) => setTimeout(resume, main.dataset.refresh * 1000));
-    if (isPaused()) continue;
-
-    await update().catch(() => {
-      const time = updatedAt.toLocaleTimeString();
-      offline.textContent = `No connection to the cluster. This page is from ${time}.`;
-    });
+  for (;;) {
+    const delay = main.dataset.refresh * 1000 || PULSE_MS;
+    await new Promise((resume) => setTimeout(resume, delay));
+    if (!isPaused() || new Date() - updatedAt >= PULSE_MS) await update().catch(showOffline);
   }
 }
 
-follow();
+// The page for signing in has nothing to follow.
+if (offline) follow();

@@ -2,6 +2,8 @@
 #![deny(missing_docs)]
 
 mod actions;
+mod cache;
+mod delta;
 mod entrance;
 mod gate;
 mod html;
@@ -10,12 +12,13 @@ mod respond;
 mod responses;
 mod serve;
 mod sessions;
+mod terminal;
 mod visit;
 
-use std::{fmt, net::SocketAddr};
+use std::{fmt, net::SocketAddr, sync::Arc};
 
 use jaco_client::{Client, Error};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 
 use self::{
     entrance::Entrance,
@@ -28,6 +31,8 @@ pub struct Dashboard {
     /// The names that requests may use, besides `localhost` and IP addresses.
     hosts: Vec<String>,
     sessions: Sessions,
+    /// The terminals that can still be opened; absent if terminals are off.
+    terminals: Option<Arc<Semaphore>>,
 }
 
 impl fmt::Debug for Dashboard {
@@ -46,7 +51,8 @@ impl Dashboard {
         let path = format!("/?key={secret}");
 
         let entrance = Entrance::Link { secret, client: Mutex::new(Some(client)) };
-        let dashboard = Self { entrance, hosts: Vec::new(), sessions: Sessions::default() };
+        let dashboard =
+            Self { entrance, hosts: Vec::new(), sessions: Sessions::default(), terminals: None };
         (dashboard, path)
     }
 
@@ -59,6 +65,16 @@ impl Dashboard {
         connect: impl Fn(&str, SocketAddr) -> Result<Client, Error> + Send + Sync + 'static,
     ) -> Self {
         let entrance = Entrance::Login { connect: Box::new(connect) };
-        Self { entrance, hosts, sessions: Sessions::default() }
+        Self { entrance, hosts, sessions: Sessions::default(), terminals: None }
+    }
+
+    /// Offers terminals into replicas to the users who may run `jaco exec`. They are off by default.
+    ///
+    /// A server that calls [`Dashboard::respond`] must keep hyper's `OnUpgrade` in the extensions of
+    /// the request.
+    #[must_use]
+    pub fn with_terminal(mut self, is_enabled: bool) -> Self {
+        self.terminals = is_enabled.then(|| Arc::new(Semaphore::new(terminal::MAX_TERMINALS)));
+        self
     }
 }

@@ -1,15 +1,22 @@
 //! Takes a request through the gate and its session to a page or an action.
 
-use std::{net::SocketAddr, time::SystemTime};
+use std::{net::SocketAddr, sync::Arc, time::SystemTime};
 
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use jaco_client::{Error, ErrorCode, model::Timestamp};
+use jiff::tz::TimeZone;
 
 use crate::{
-    Dashboard, actions, gate,
-    html::layout::{self, Refresh},
+    Dashboard, actions,
+    delta::VERSION_HEADER,
+    gate,
+    html::{
+        layout::{self, Refresh},
+        remove_controls,
+    },
     pages, responses,
     sessions::{BrowserSession, COOKIE_PREFIX, is_same_secret},
+    terminal,
     visit::{Fields, Visit, if_supported, refuse},
 };
 
@@ -23,6 +30,9 @@ pub(crate) struct PageRequest<'a> {
     pub(crate) form: Option<Fields>,
     /// The values of all session cookies. An application on the same host may have added some.
     cookies: Vec<&'a str>,
+    /// The time zone of the browser, which the script keeps in a cookie.
+    zone: TimeZone,
+    raw: &'a Request<Vec<u8>>,
 }
 
 impl<'a> PageRequest<'a> {
@@ -34,16 +44,28 @@ impl<'a> PageRequest<'a> {
         let is_post = request.method() == Method::POST;
         let form = if is_post { Some(Fields::decode(request.body())) } else { None };
 
-        let cookies = request
-            .headers()
-            .get_all(header::COOKIE)
-            .iter()
-            .flat_map(HeaderValue::to_str)
-            .flat_map(|header| header.split(';'))
-            .filter_map(|cookie| cookie.trim().strip_prefix(COOKIE_PREFIX))
-            .collect();
+        let read_cookies = |prefix| {
+            request
+                .headers()
+                .get_all(header::COOKIE)
+                .iter()
+                .flat_map(HeaderValue::to_str)
+                .flat_map(|header| header.split(';'))
+                .filter_map(move |cookie| cookie.trim().strip_prefix(prefix))
+        };
+        let cookies = read_cookies(COOKIE_PREFIX).collect();
+        let zone = read_cookies("jaco_zone=").find_map(|name| TimeZone::get(name).ok());
 
-        Self { peer, session_path, page, query, form, cookies }
+        Self {
+            peer,
+            session_path,
+            page,
+            query,
+            form,
+            cookies,
+            zone: zone.unwrap_or(TimeZone::UTC),
+            raw: request,
+        }
     }
 }
 
@@ -90,10 +112,13 @@ impl Dashboard {
             page: request.page.to_owned(),
             fields,
             form_key: session.form_key.clone(),
+            zone: request.zone,
+            session: Arc::clone(&session.shared),
+            has_terminal: self.terminals.is_some(),
             now: Timestamp::from_system_time(SystemTime::now()),
         };
 
-        let error = match self.handle_visit(session, &mut visit, peer, is_form).await {
+        let error = match self.handle_visit(session, &mut visit, peer, request.raw).await {
             Ok(response) => return response,
             Err(error) => error,
         };
@@ -131,15 +156,20 @@ impl Dashboard {
         session: &BrowserSession,
         visit: &mut Visit,
         peer: SocketAddr,
-        is_form: bool,
+        request: &Request<Vec<u8>>,
     ) -> Result<Response<String>, Error> {
         // Asking every time ends the session as soon as its token is revoked.
         visit.who = if_supported(visit.client.identify().await)?;
 
-        if !is_form {
-            visit.read_problems().await?;
-            let page = pages::render(visit).await?;
-            return Ok(responses::page(StatusCode::OK, &layout::render_page(visit, page)));
+        let identity = &session.identity;
+        if visit.page == "terminal-socket" {
+            let response = terminal::accept(visit, request, self.terminals.as_ref())?;
+            let replica = visit.fields.text("name");
+            tracing::info!(%peer, identity, replica, "opened a terminal in the dashboard");
+            return Ok(response);
+        }
+        if request.method() != Method::POST {
+            return show_page(visit, request).await;
         }
 
         if !is_same_secret(visit.fields.text("form_key"), &session.form_key) {
@@ -147,7 +177,6 @@ impl Dashboard {
             return Err(refuse(ErrorCode::PermissionDenied, message));
         }
 
-        let identity = &session.identity;
         if visit.page == "sign-out" {
             self.sessions.close(session).await;
             tracing::info!(%peer, identity, "signed out of the dashboard");
@@ -161,4 +190,24 @@ impl Dashboard {
 
         Ok(responses::redirect(&next))
     }
+}
+
+async fn show_page(
+    visit: &mut Visit,
+    request: &Request<Vec<u8>>,
+) -> Result<Response<String>, Error> {
+    if visit.page == "download" {
+        return pages::logs::download(visit).await;
+    }
+    visit.read_problems().await?;
+    let page = layout::render_page(visit, pages::render(visit).await?);
+
+    let version = request.headers().get(VERSION_HEADER);
+    Ok(match version.and_then(|value| value.to_str().ok()?.parse().ok()) {
+        Some(base) => responses::json(
+            &visit.session.sent.lock().await.encode(base, &remove_controls(&page.0)),
+        ),
+        None if visit.page == "terminal" => responses::terminal_page(&page),
+        None => responses::page(StatusCode::OK, &page),
+    })
 }

@@ -6,12 +6,14 @@ use maud::Markup;
 
 use crate::html::remove_controls;
 
+const CONTENT_POLICY: &str = "default-src 'none'; script-src 'self'; img-src 'self'; \
+    connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'; \
+    style-src 'self'";
+const HTML: (&str, &str) = ("content-type", "text/html; charset=utf-8");
+const TEXT: (&str, &str) = ("content-type", "text/plain; charset=utf-8");
+
 const SECURITY_HEADERS: [(&str, &str); 6] = [
-    (
-        "content-security-policy",
-        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
-         connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
-    ),
+    ("content-security-policy", CONTENT_POLICY),
     ("x-content-type-options", "nosniff"),
     ("referrer-policy", "same-origin"),
     ("cross-origin-opener-policy", "same-origin"),
@@ -26,7 +28,7 @@ fn build(status: StatusCode, headers: &[(&'static str, &str)], body: String) -> 
     for (name, value) in SECURITY_HEADERS.iter().chain(headers) {
         // A value may contain parts of the request, and is left out if they make it invalid.
         if let Ok(value) = HeaderValue::from_str(value) {
-            response.headers_mut().append(HeaderName::from_static(name), value);
+            response.headers_mut().insert(HeaderName::from_static(name), value);
         }
     }
 
@@ -34,12 +36,38 @@ fn build(status: StatusCode, headers: &[(&'static str, &str)], body: String) -> 
 }
 
 pub(crate) fn page(status: StatusCode, markup: &Markup) -> Response<String> {
-    build(status, &[("content-type", "text/html; charset=utf-8")], remove_controls(&markup.0))
+    build(status, &[HTML], remove_controls(&markup.0))
+}
+
+/// Returns the page of the terminal, whose library creates style sheets.
+pub(crate) fn terminal_page(markup: &Markup) -> Response<String> {
+    let policy = format!("{CONTENT_POLICY} 'unsafe-inline'");
+    build(StatusCode::OK, &[HTML, ("content-security-policy", &policy)], remove_controls(&markup.0))
+}
+
+pub(crate) fn json(value: &serde_json::Value) -> Response<String> {
+    build(StatusCode::OK, &[("content-type", "application/json")], value.to_string())
+}
+
+/// Returns a text that the browser saves instead of showing it.
+pub(crate) fn download(file_name: &str, text: String) -> Response<String> {
+    let file_name = file_name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '.', "-");
+    let disposition = format!("attachment; filename={file_name}");
+    build(StatusCode::OK, &[TEXT, ("content-disposition", &disposition)], text)
+}
+
+pub(crate) fn switch_to_websocket(accept_key: &str, protocol: &str) -> Response<String> {
+    let headers = [
+        ("connection", "upgrade"),
+        ("upgrade", "websocket"),
+        ("sec-websocket-accept", accept_key),
+        ("sec-websocket-protocol", protocol),
+    ];
+    build(StatusCode::SWITCHING_PROTOCOLS, &headers, String::new())
 }
 
 pub(crate) fn forbidden(message: &str) -> Response<String> {
-    let headers = [("content-type", "text/plain; charset=utf-8")];
-    build(StatusCode::FORBIDDEN, &headers, message.to_owned())
+    build(StatusCode::FORBIDDEN, &[TEXT], message.to_owned())
 }
 
 pub(crate) fn redirect(location: &str) -> Response<String> {
@@ -52,16 +80,27 @@ pub(crate) fn redirect_with_cookie(location: &str, cookie: &str) -> Response<Str
 
 /// Returns the static file at a path, if there is one.
 pub(crate) fn find_asset(path: &str) -> Option<Response<String>> {
-    let asset = |content_type, content: &str| {
-        Some(build(StatusCode::OK, &[("content-type", content_type)], content.to_owned()))
-    };
+    const STYLE: &str = "text/css; charset=utf-8";
+    const SCRIPT: &str = "text/javascript; charset=utf-8";
+    const IMAGE: &str = "image/svg+xml";
 
-    match path {
-        "/style.css" => asset("text/css; charset=utf-8", include_str!("../assets/style.css")),
-        "/live.js" => asset("text/javascript; charset=utf-8", include_str!("../assets/live.js")),
-        "/icon.svg" => asset("image/svg+xml", include_str!("../assets/icon.svg")),
-        _ => None,
+    macro_rules! bundle {
+        ($($file:literal),+) => { concat!($(include_str!(concat!("../assets/", $file)), "\n"),+) };
     }
+
+    let (content_type, content) = match path {
+        "/style.css" => (STYLE, bundle!("style.css", "overview.css", "charts.css", "logs.css")),
+        "/live.js" => (SCRIPT, bundle!("session.js", "charts.js", "map.js", "live.js")),
+        "/xterm.css" => (STYLE, bundle!("vendor/xterm.css")),
+        "/terminal.js" => {
+            (SCRIPT, bundle!("vendor/xterm.js", "vendor/addon-fit.js", "terminal.js"))
+        }
+        "/icon.svg" => (IMAGE, bundle!("icon.svg")),
+        "/icon-warning.svg" => (IMAGE, bundle!("icon-warning.svg")),
+        "/icon-critical.svg" => (IMAGE, bundle!("icon-critical.svg")),
+        _ => return None,
+    };
+    Some(build(StatusCode::OK, &[("content-type", content_type)], content.to_owned()))
 }
 
 /// Returns the HTTP status for an error of the cluster.

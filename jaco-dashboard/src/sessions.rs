@@ -3,11 +3,16 @@
 //! Browsers send cookies to every port of a host, and applications run on the same hosts. Each
 //! session therefore has a random path, and its cookie is limited to that path.
 
-use std::{collections::VecDeque, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use jaco_client::Client;
 use subtle::ConstantTimeEq as _;
-use tokio::{sync::Mutex, time::Instant};
+use tokio::{
+    sync::{Mutex, watch},
+    time::Instant,
+};
+
+use crate::{cache::SessionCache, delta::SentPages};
 
 pub(crate) const COOKIE_PREFIX: &str = "jaco_session=";
 
@@ -33,7 +38,17 @@ pub(crate) struct BrowserSession {
     /// The secret that each form must send back.
     pub(crate) form_key: String,
     pub(crate) identity: String,
+    pub(crate) shared: Arc<SessionState>,
     used_at: Instant,
+}
+
+/// What the requests of a session share.
+#[derive(Default)]
+pub(crate) struct SessionState {
+    pub(crate) cache: SessionCache,
+    pub(crate) sent: Mutex<SentPages>,
+    /// Sends nothing. Its receivers notice that it is dropped with the session.
+    pub(crate) lifetime: watch::Sender<()>,
 }
 
 impl BrowserSession {
@@ -55,6 +70,7 @@ impl Sessions {
             cookie: draw_secret(),
             form_key: draw_secret(),
             identity: identity.to_owned(),
+            shared: Arc::default(),
             used_at: Instant::now(),
         };
 

@@ -1,15 +1,18 @@
 //! Gives a page its client and its parameters.
 
-use std::{collections::BTreeMap, fmt::Display, str::FromStr, time::Duration};
+use std::{collections::BTreeMap, fmt::Display, str::FromStr, sync::Arc, time::Duration};
 
 use globset::Glob;
 use jaco_client::{
-    ApiError, Client, Error, ErrorCode, ProblemQuery, ProblemReport, UsageQuery,
+    ApiError, Client, Error, ErrorCode, LastDeploy, ProblemQuery, ProblemReport, UsageQuery,
     model::{
-        ClusterProblem, DeploymentName, Principal, ProblemSubject, ServiceName, Span, Timestamp,
-        UsageHistory,
+        ClusterProblem, DeploymentName, Principal, ProblemSubject, ReplicaId, Role, ServiceName,
+        Span, Timestamp, UsageHistory,
     },
 };
+use jiff::tz::TimeZone;
+
+use crate::sessions::SessionState;
 
 const DEFAULT_PERIOD: Span = Span::secs(3600);
 /// The timeline looks further back, because events are rare.
@@ -89,6 +92,11 @@ pub(crate) fn link_to(page: &str, name: &str) -> String {
     link(page, &[("name", name)])
 }
 
+/// Returns the time that is some length before another.
+pub(crate) fn before(at: Timestamp, length: Duration) -> Timestamp {
+    Timestamp(at.0.saturating_sub(Span::from(length).0))
+}
+
 /// Returns `None` if the node is too old for a call.
 pub(crate) fn if_supported<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
     match result {
@@ -111,22 +119,54 @@ pub(crate) struct Visit {
     pub(crate) fields: Fields,
     pub(crate) form_key: String,
     pub(crate) now: Timestamp,
+    /// The time zone of the browser.
+    pub(crate) zone: TimeZone,
+    pub(crate) session: Arc<SessionState>,
+    pub(crate) has_terminal: bool,
 }
 
 impl Visit {
     /// Reads as much about the problems as the page shows.
     pub(crate) async fn read_problems(&mut self) -> Result<(), Error> {
         let mut query = ProblemQuery::default();
-        query.skip_remedies = !matches!(self.page.as_str(), "" | "deployment" | "nodes");
-        if self.page == "timeline" {
-            query.ended_since = Some(self.since()?);
-        }
+        query.skip_remedies =
+            !matches!(self.page.as_str(), "" | "deployment" | "nodes" | "incident");
+        query.ended_since = match self.page.as_str() {
+            "" => Some(before(self.now, Duration::from_hours(24))),
+            "timeline" => Some(self.since()?),
+            "incident" | "incidents" | "search" => Some(Timestamp(0)),
+            _ => None,
+        };
         self.problems = if_supported(self.client.problem_report(&query).await)?;
         Ok(())
     }
 
     pub(crate) fn list_problems(&self) -> impl Iterator<Item = &ClusterProblem> {
         self.problems.iter().flat_map(|report| &report.current)
+    }
+
+    /// Lists the current problems, followed by the ended ones that the page has read.
+    pub(crate) fn list_incidents(&self) -> impl Iterator<Item = &ClusterProblem> {
+        self.list_problems().chain(self.problems.iter().flat_map(|report| &report.ended))
+    }
+
+    pub(crate) async fn read_deploys(&self) -> Result<Vec<LastDeploy>, Error> {
+        Ok(if_supported(self.client.last_deploys().await)?.unwrap_or_default())
+    }
+
+    /// Formats a time in the browser's time zone, with a pattern of `strftime`.
+    pub(crate) fn format_time(&self, at: Timestamp, pattern: &str) -> String {
+        let instant = jiff::Timestamp::from_millisecond(at.0.cast_signed()).unwrap_or_default();
+        instant.to_zoned(self.zone.clone()).strftime(pattern).to_string()
+    }
+
+    /// Returns whether the user has a role for a deployment, or for the cluster itself.
+    pub(crate) fn has_role(&self, role: Role, deployment: Option<&str>) -> bool {
+        self.who.as_ref().is_none_or(|who| who.role >= role) && !self.is_outside_limit(deployment)
+    }
+
+    pub(crate) fn offers_terminal(&self, replica: &ReplicaId) -> bool {
+        self.has_terminal && self.has_role(Role::Deployer, Some(replica.deployment.as_str()))
     }
 
     /// Returns the problem that a subject has or follows from, unless it has recovered.
@@ -145,7 +185,7 @@ impl Visit {
 
     /// Returns whether the user's token is limited to other deployments. `None` stands for the
     /// cluster itself.
-    pub(crate) fn is_outside_limit(&self, deployment: Option<&str>) -> bool {
+    fn is_outside_limit(&self, deployment: Option<&str>) -> bool {
         let Some(who) = self.who.as_ref().filter(|who| !who.deployments.is_empty()) else {
             return false;
         };
@@ -155,6 +195,11 @@ impl Visit {
 
     /// Returns the URL of this page with another value of one field.
     pub(crate) fn link_with(&self, key: &str, value: &str) -> String {
+        self.link_other(&self.page, key, value)
+    }
+
+    /// Does the same for another page.
+    pub(crate) fn link_other(&self, page: &str, key: &str, value: &str) -> String {
         // `after` belongs to one update of a log, and `form_key` is a secret.
         let omitted = [key, "after", "form_key"];
 
@@ -166,7 +211,7 @@ impl Visit {
         }
         fields.push((key, value));
 
-        link(&self.page, &fields)
+        link(page, &fields)
     }
 
     /// Returns the period that the page shows.
