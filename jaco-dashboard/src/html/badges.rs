@@ -9,7 +9,7 @@ use maud::{Markup, html};
 use crate::visit::Visit;
 
 /// The colour of a state.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Tone {
     Good,
     Busy,

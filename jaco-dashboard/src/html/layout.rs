@@ -7,12 +7,13 @@ use jaco_client::{
 };
 use maud::{DOCTYPE, Markup, html};
 
-use super::{note, prose, time};
+use super::{Tone, note, problems::count_trouble, prose, time};
 use crate::visit::Visit;
 
 /// The pages in the navigation, with their labels.
-const SECTIONS: [(&str, &str); 6] = [
+const SECTIONS: [(&str, &str); 7] = [
     ("", "Overview"),
+    ("incidents", "Incidents"),
     ("logs", "Logs"),
     ("nodes", "Nodes"),
     ("volumes", "Volumes"),
@@ -26,7 +27,8 @@ pub(crate) enum Refresh {
     Never,
     /// For a page that shows a rollout or a transfer.
     Fast,
-    Logs,
+    /// For the map and for logs.
+    Live,
     Normal,
     /// For a page that is expensive to render.
     Slow,
@@ -37,7 +39,7 @@ impl Refresh {
         match self {
             Self::Never => None,
             Self::Fast => Some(1),
-            Self::Logs => Some(2),
+            Self::Live => Some(2),
             Self::Normal => Some(3),
             Self::Slow => Some(10),
         }
@@ -73,7 +75,7 @@ impl Page {
     }
 }
 
-fn render_document(title: &str, body: &Markup) -> Markup {
+fn render_document(title: &str, icon: &str, body: &Markup) -> Markup {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -82,7 +84,7 @@ fn render_document(title: &str, body: &Markup) -> Markup {
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { (title) " · JACO" }
                 link rel="stylesheet" href="/style.css";
-                link rel="icon" href="/icon.svg";
+                link rel="icon" href=(icon);
                 script src="/live.js" defer {}
             }
             body { (body) }
@@ -95,13 +97,23 @@ pub(crate) fn render_page(visit: &Visit, page: Page) -> Markup {
         (render_header(visit))
         // The script says here when it cannot update the page.
         p #offline role="status" {}
-        main #main .outdated[visit.is_outdated()] data-refresh=[page.refresh.seconds()] {
+        main #main .outdated[visit.is_outdated()] data-refresh=[page.refresh.seconds()]
+            data-title=(page.title)
+        {
             (render_missing_leader(visit))
             div.heading { h1 { (page.title) } (page.tools) }
             (page.body)
         }
     };
-    render_document(&page.title, &body)
+
+    // A tab in the background shows nothing else.
+    match count_trouble(visit) {
+        (0, _) => render_document(&page.title, "/icon.svg", &body),
+        (count, tone) => {
+            let icon = if tone == Tone::Bad { "/icon-critical.svg" } else { "/icon-warning.svg" };
+            render_document(&format!("({count}) {}", page.title), icon, &body)
+        }
+    }
 }
 
 /// Says that the page may be outdated, and why.
@@ -121,6 +133,8 @@ fn render_missing_leader(visit: &Visit) -> Markup {
 }
 
 fn render_header(visit: &Visit) -> Markup {
+    let (problems, tone) = count_trouble(visit);
+
     html! {
         header.top {
             a.skip href="#main" { "Skip to content" }
@@ -129,10 +143,19 @@ fn render_header(visit: &Visit) -> Markup {
             nav aria-label="Sections" {
                 @for (page, label) in SECTIONS {
                     @let current = if visit.page == page { Some("page") } else { None };
-                    a href={ "./" (page) } aria-current=[current] { (label) }
+                    a href={ "./" (page) } aria-current=[current] {
+                        (label)
+                        @if page == "incidents" {
+                            span #trouble.(tone.class()) { @if problems > 0 { (problems) } }
+                        }
+                    }
                 }
             }
 
+            form.find action="./search" role="search" aria-label="Cluster" {
+                input #find type="search" name="q" value=(visit.fields.text("q"))
+                    placeholder="Search" aria-label="Search the cluster" aria-keyshortcuts="/";
+            }
             form method="post" action="./sign-out" {
                 @if let Some(who) = &visit.who {
                     span { (who.identity) " · " (name_role(who.role)) }
@@ -215,5 +238,5 @@ pub(crate) fn render_entrance(has_login: bool, error: Option<&Error>) -> Markup 
             }
         }
     };
-    render_document("Sign in", &body)
+    render_document("Sign in", "/icon.svg", &body)
 }

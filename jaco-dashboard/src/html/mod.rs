@@ -1,20 +1,23 @@
 //! The parts that pages share. `maud` escapes every value.
 
+pub(crate) mod ansi;
 mod badges;
 pub(crate) mod charts;
 pub(crate) mod layout;
 pub(crate) mod problems;
+mod wording;
 
 use std::fmt::Display;
 
 use jaco_client::model::{
-    DeploymentName, Difference, RaftRole, ReplicaId, ReplicaState, ReplicaStatus, Timestamp,
-    is_deceptive, units,
+    DeploymentName, Difference, RaftRole, ReplicaId, ReplicaState, ReplicaStatus, is_deceptive,
 };
 use maud::{Markup, html};
 
-use self::badges::BadgeState as _;
-pub(crate) use self::badges::{Tone, badge, current_badge};
+pub(crate) use self::{
+    badges::{BadgeState, Tone, badge, current_badge},
+    wording::{clock, humanize, prose, time},
+};
 use crate::visit::{Visit, link_to};
 
 const PERIODS: [&str; 4] = ["5m", "1h", "24h", "7d"];
@@ -33,30 +36,6 @@ pub(crate) fn remove_controls(text: &str) -> String {
     plain.replace(|c| is_deceptive(c) && c != '\n' && c != '\t', "\u{fffd}")
 }
 
-/// Shows a message, with the parts between backticks as code.
-pub(crate) fn prose(text: &str) -> Markup {
-    html! {
-        @for (index, part) in text.split('`').enumerate() {
-            @if index % 2 == 1 { code { (part) } } @else { (part) }
-        }
-    }
-}
-
-/// Shows a message like [`prose`], with its times relative to now.
-pub(crate) fn prose_with_times(now: Timestamp, text: &str) -> Markup {
-    let words = text.split([' ', ',', ';', '(', ')']).map(|word| word.trim_end_matches(['.', ':']));
-    let mut times = words.filter(|word| word.ends_with('Z'));
-    let found = times.find_map(|word| Some((text.split_once(word)?, word.parse().ok()?)));
-
-    match found {
-        // A time in a command must stay as it is.
-        Some(((before, after), at)) if before.matches('`').count() % 2 == 0 => html! {
-            (prose(before)) (time(now, at)) (prose_with_times(now, after))
-        },
-        _ => prose(text),
-    }
-}
-
 pub(crate) fn plain(value: impl Display) -> Markup {
     html! { (value) }
 }
@@ -71,17 +50,6 @@ pub(crate) fn note(text: Option<impl Display>) -> Markup {
 /// Shows a message in place of missing content.
 pub(crate) fn empty(text: &str) -> Markup {
     html! { p.empty { (prose(text)) } }
-}
-
-/// Shows a time relative to now, with the exact time as its tooltip.
-pub(crate) fn time(now: Timestamp, at: Timestamp) -> Markup {
-    let is_future = at.since(now).as_secs() > 0;
-
-    html! {
-        time datetime=(at) title=(at) {
-            @if is_future { "in " (units::age(at, now)) } @else { (units::age(now, at)) " ago" }
-        }
-    }
 }
 
 /// Shows a table whose rows become cards on a phone, or a message if it has no rows.
@@ -111,6 +79,22 @@ pub(crate) fn table<const N: usize>(
             }
         }
     }
+}
+
+/// Shows a box that sends `on` if it is ticked.
+pub(crate) fn checkbox(visit: &Visit, label: &str, name: &str) -> Markup {
+    let is_ticked = !visit.fields.text(name).is_empty();
+    html! { label.tick { input type="checkbox" name=(name) checked[is_ticked]; (label) } }
+}
+
+/// Returns the class of one of the colours that tell deployments and replicas apart.
+pub(crate) fn choose_hue(index: usize) -> &'static str {
+    const HUES: [&str; 7] = ["blue", "violet", "teal", "pink", "slate", "indigo", "sand"];
+    HUES[index % HUES.len()]
+}
+
+pub(crate) fn strip_digest(image: &str) -> &str {
+    image.split_once('@').map_or(image, |(name, _digest)| name)
 }
 
 /// Shows a drop-down list. `none` is the label of the empty choice, if that is allowed.

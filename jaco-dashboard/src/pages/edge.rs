@@ -8,7 +8,7 @@ use maud::{Markup, html};
 
 use crate::{
     html::{Tone, name_raft_role, note, plain, table},
-    visit::Visit,
+    visit::{Visit, link_to},
 };
 
 pub(super) fn render_addresses(visit: &Visit, edge: &EdgeStatus) -> Markup {
@@ -46,7 +46,7 @@ fn render_state(visit: &Visit, problem: Option<&str>) -> Markup {
 }
 
 fn link_nodes<'a>(nodes: impl IntoIterator<Item = &'a NodeName>) -> Markup {
-    html! { @for name in nodes { a href={ "./nodes#node-" (name) } { (name) } " " } }
+    html! { @for name in nodes { a href=(link_to("nodes", name.as_str())) { (name) } " " } }
 }
 
 pub(super) fn name_role(edge: &EdgeStatus, row: &NodeSummary) -> &'static str {

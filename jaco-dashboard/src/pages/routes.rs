@@ -3,8 +3,8 @@
 use jaco_client::{
     Error, StatusQuery,
     model::{
-        CertificateSummary, DeploymentName, DeploymentStatus, Hidden, PortSummary, ProblemSubject,
-        RouteDefinition, RouteSpec, ServiceName,
+        CertificateSummary, DeploymentName, DeploymentState, DeploymentStatus, Hidden, PortSummary,
+        ProblemSubject, RouteDefinition, RouteSpec, ServiceName,
     },
 };
 use maud::{Markup, html};
@@ -13,6 +13,63 @@ use crate::{
     html::{Tone, badge, explain_link, layout::Page, note, plain, table, time},
     visit::Visit,
 };
+
+/// What the clients of a route get, the worst first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum RouteState {
+    Down,
+    Failing,
+    Certificate,
+    Maintenance,
+    Unknown,
+    Serving,
+    Redirect,
+    Stopped,
+}
+
+impl RouteState {
+    pub(super) fn assess(
+        visit: &Visit,
+        deployment: &DeploymentStatus,
+        route: &RouteSpec<Hidden>,
+    ) -> Self {
+        let service = deployment.services.iter().find(|service| service.name == route.service);
+        let has_problem = |subject| visit.find_problem(&subject).is_some();
+        let is_redirect = route.options.redirect_to.is_some();
+
+        if visit.is_outdated() {
+            Self::Unknown
+        } else if deployment.state == DeploymentState::Stopped {
+            Self::Stopped
+        } else if visit.is_in_maintenance(&deployment.name) {
+            Self::Maintenance
+        } else if !is_redirect && service.is_none_or(|service| service.running == 0) {
+            Self::Down
+        } else if has_problem(ProblemSubject::from_route(&route.domain, &route.path)) {
+            Self::Failing
+        } else if has_problem(ProblemSubject::Certificate { domain: route.domain.clone() }) {
+            Self::Certificate
+        } else if is_redirect {
+            Self::Redirect
+        } else {
+            Self::Serving
+        }
+    }
+
+    /// Returns its colour and its label.
+    pub(super) fn rate(self) -> (Tone, &'static str) {
+        match self {
+            Self::Down => (Tone::Bad, "down"),
+            Self::Failing => (Tone::Bad, "failing"),
+            Self::Certificate => (Tone::Warning, "certificate"),
+            Self::Maintenance => (Tone::Warning, "maintenance"),
+            Self::Unknown => (Tone::Idle, "unknown"),
+            Self::Serving => (Tone::Good, "serving"),
+            Self::Redirect => (Tone::Idle, "redirect"),
+            Self::Stopped => (Tone::Idle, "stopped"),
+        }
+    }
+}
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let status = visit.client.status(&StatusQuery::default()).await?;
@@ -68,15 +125,7 @@ fn list_route(
     let service = deployment.services.iter().find(|service| service.name == route.service);
     let healthy = service.map_or(0, |service| service.running);
 
-    let subject = ProblemSubject::from_route(&route.domain, &route.path);
-    let state = match &route.options.redirect_to {
-        Some(_) => Tone::Idle.badge("redirect"),
-        None if visit.is_outdated() => Tone::Idle.badge("unknown"),
-        None if visit.is_in_maintenance(&deployment.name) => Tone::Warning.badge("maintenance"),
-        None if healthy == 0 => Tone::Bad.badge("down"),
-        None if visit.find_problem(&subject).is_some() => Tone::Bad.badge("failing"),
-        None => Tone::Good.badge("serving"),
-    };
+    let (tone, label) = RouteState::assess(visit, deployment, route).rate();
     let target = match &route.options.redirect_to {
         Some(redirect) => plain(&redirect.url),
         None => render_target(&deployment.name, &route.service, route.port),
@@ -86,7 +135,7 @@ fn list_route(
         Err(error) => error.to_string(),
     };
 
-    [route_link(route), state, target, plain(healthy), plain(guards)]
+    [route_link(route), tone.badge(label), target, plain(healthy), plain(guards)]
 }
 
 fn list_certificate(visit: &Visit, row: &CertificateSummary) -> [Markup; 5] {
