@@ -8,14 +8,13 @@ use jaco_client::{
 };
 use maud::{Markup, html};
 
+use crate::visit::{Visit, link_to};
+
 /// The height of the coordinates. Their width is the number of steps.
 const HEIGHT: f32 = 99.0;
-/// The share of the height that the highest value takes.
-const PEAK_HEIGHT_SHARE: f32 = 0.9;
+
 /// The share of the width that the label of a revision needs.
-const LABEL_WIDTH_PERCENT: f32 = 6.0;
-/// A meter warns from this share of its capacity on.
-const WARNING_PERCENT: f32 = 90.0;
+const LABEL_WIDTH_PERCENT: f32 = 10.0;
 
 /// A quantity that graphs show.
 #[derive(Clone, Copy, PartialEq)]
@@ -38,17 +37,17 @@ impl Measure {
         match self {
             Self::Requests => "Requests",
             Self::Errors => "Errors",
-            Self::Latency => "Latency",
+            Self::Latency => "Response time",
             Self::Cpu => "CPU",
             Self::Memory => "Memory",
             Self::Network => "Network",
         }
     }
 
-    fn read(self, point: &UsagePoint) -> Option<f32> {
+    pub(crate) fn read(self, point: &UsagePoint) -> Option<f32> {
         match self {
             Self::Requests => Some(point.requests),
-            Self::Errors => Some(point.errors),
+            Self::Errors => (point.requests > 0.0).then(|| point.errors / point.requests),
             Self::Latency => point.latency(),
             Self::Cpu => Some(point.cpu),
             Self::Memory => Some(point.memory),
@@ -56,11 +55,25 @@ impl Measure {
         }
     }
 
-    fn format(self, value: f32) -> String {
+    /// Returns the top of a graph: a round number, and not so small that noise looks like a disaster.
+    fn choose_top(self, peak: f32) -> f32 {
+        let least: f32 = match self {
+            Self::Requests => 1.0,
+            Self::Errors | Self::Cpu => 0.1,
+            Self::Latency => 0.01,
+            Self::Memory | Self::Network => return peak.max(2048.0).log2().ceil().exp2(),
+        };
+        let peak = peak.max(least);
+        let magnitude = 10_f32.powf(peak.log10().floor());
+        let mut tops = [1.0, 2.0, 4.0, 6.0, 10.0].into_iter().map(|factor| factor * magnitude);
+        tops.find(|top| *top >= peak).unwrap_or(peak)
+    }
+
+    pub(crate) fn format(self, value: f32) -> String {
         match self {
-            Self::Requests | Self::Errors => format!("{}/s", units::number(value)),
-            Self::Latency => format!("{} ms", units::number(value * 1000.0)),
-            Self::Cpu => format!("{}%", units::number(value * 100.0)),
+            Self::Requests => format!("{}/s", format_number(value)),
+            Self::Latency => format!("{} ms", format_number(value * 1000.0)),
+            Self::Cpu | Self::Errors => format!("{}%", format_number(value * 100.0)),
             Self::Memory => units::bytes(value as u64),
             Self::Network => format!("{}/s", units::bytes(value as u64)),
         }
@@ -102,6 +115,11 @@ impl Curve {
         self.values.last().copied().flatten()
     }
 
+    /// Returns the last value as a share of the capacity.
+    pub(crate) fn last_share(&self) -> Option<f32> {
+        self.last().filter(|_| self.capacity > 0.0).map(|value| value / self.capacity)
+    }
+
     /// Formats a value, as a share of the capacity if there is one.
     fn format(&self, value: f32) -> String {
         if self.capacity > 0.0 {
@@ -118,10 +136,17 @@ impl Curve {
         }
     }
 
+    fn top(&self) -> f32 {
+        if self.capacity > 0.0 {
+            self.capacity.max(self.peak)
+        } else {
+            self.measure.choose_top(self.peak)
+        }
+    }
+
     /// Splits the curve where nothing was recorded.
     fn list_segments(&self) -> Vec<CurveSegment> {
-        // A curve of zeros must not divide by zero.
-        let top = self.peak.max(self.capacity).max(f32::MIN_POSITIVE);
+        let top = self.top();
 
         let mut segments = Vec::new();
         let mut current: Option<CurveSegment> = None;
@@ -132,7 +157,7 @@ impl Curve {
             };
 
             // In SVG, y grows downwards.
-            let y = HEIGHT * (1.0 - PEAK_HEIGHT_SHARE * value / top);
+            let y = HEIGHT * (1.0 - value / top);
             let point = format!("{step} {y:.0}");
             match &mut current {
                 Some(segment) => segment.coordinates.push_str(&format!(" {point}")),
@@ -158,64 +183,96 @@ impl Curve {
         self.list_segments().into_iter().map(close).collect()
     }
 
-    /// Draws the line in front of a background.
-    fn draw(&self, background: &Markup) -> Markup {
-        let has_errors = self.measure == Measure::Errors && self.last() > Some(0.0);
-        let class = if has_errors { Some("bad") } else { None };
-        let width = self.values.len().max(2) - 1;
+    /// Draws a graph with its axes. The script reads the values for its cursor from the attributes.
+    pub(crate) fn chart(&self, frame: &ChartFrame<'_>) -> Markup {
+        let UsageHistory { start, step, .. } = *frame.history;
+        let values = self.values.iter().map(|value| value.map(|own| self.format(own)));
+        let values = Vec::from_iter(values.map(Option::unwrap_or_default)).join("|");
+        let has_errors = self.measure == Measure::Errors && self.peak > 0.0;
 
         html! {
-            svg class=[class] viewBox={ "0 0 " (width) " " (HEIGHT) } preserveAspectRatio="none" {
-                (background)
-                path d=(self.trace_line()) {}
-            }
-        }
-    }
-
-    /// Draws a small graph for a table, with the last value.
-    pub(crate) fn sparkline(&self) -> Markup {
-        html! {
-            @if self.peak > 0.0 { (self.draw(&html! {})) (self.figure()) } @else { "–" }
-        }
-    }
-
-    /// Shows the last value as a bar, and as a share of the capacity.
-    pub(crate) fn meter(&self) -> Markup {
-        let Some(value) = self.last() else {
-            return self.figure();
-        };
-        let percent = (100.0 * value / self.capacity).round();
-        let label = self.measure.label();
-
-        html! {
-            progress.warn[percent >= WARNING_PERCENT] max="100" value=(percent)
-                aria-label=(label) {}
-            (percent) "%"
-        }
-    }
-
-    /// Draws a graph with a vertical line for each of these revisions.
-    pub(crate) fn chart(&self, history: &UsageHistory, revisions: &[RevisionSummary]) -> Markup {
-        let length = history.step.to_std() * self.values.len() as u32;
-
-        html! {
-            figure.chart {
+            figure.chart.bad[has_errors] data-start=(start.0) data-step=(step.0) {
                 figcaption { span { (self.measure.label()) } b { (self.figure()) } }
                 @if self.values.iter().any(Option::is_some) {
-                    div.plot {
-                        (self.draw(&html! { path.area d=(self.trace_area()) {} }))
-                        (draw_revisions(revisions, history.start, length))
-                    }
-                    small {
-                        span { "last " (units::span(length)) }
-                        span { "peak " (self.format(self.peak)) }
-                    }
+                    (self.draw_plot(frame, &values))
                 } @else {
-                    p.plot { "No data" }
+                    p.blank { "No data in this period" }
                 }
             }
         }
     }
+
+    fn draw_plot(&self, frame: &ChartFrame<'_>, values: &str) -> Markup {
+        let UsageHistory { start, step, .. } = *frame.history;
+        let length = step.to_std() * self.values.len() as u32;
+        let pattern = match length.as_secs() {
+            0..600 => "%H:%M:%S",
+            600..43_200 => "%H:%M",
+            _ => "%a %H:%M",
+        };
+        let logs = frame.logs.map(|name| link_to("logs", name));
+        let label = format!("{}, at most {}", self.measure.label(), self.format(self.peak));
+
+        html! {
+            div.y-axis {
+                @for share in [1.0, 0.5] { span { (self.format(self.top() * share)) } }
+                span { "0" }
+            }
+            a.plot href=[&logs] tabindex="0" data-values=(values) {
+                span.spoken { (label) }
+                // Each value is drawn in the middle of its step.
+                svg viewBox={ "-0.5 0 " (self.values.len()) " " (HEIGHT) }
+                    preserveAspectRatio="none"
+                {
+                    path.area d=(self.trace_area()) {}
+                    path d=(self.trace_line()) {}
+                }
+                (frame.draw_incident(length))
+                (draw_revisions(frame.revisions, start, length))
+                span.cursor { span {} }
+            }
+            div.x-axis {
+                @for half in 0..3 {
+                    span { (frame.visit.format_time(start.after(length / 2 * half), pattern)) }
+                }
+            }
+        }
+    }
+}
+
+/// What the graphs in one row have in common.
+pub(crate) struct ChartFrame<'a> {
+    pub(crate) visit: &'a Visit,
+    pub(crate) history: &'a UsageHistory,
+    /// The revisions to mark.
+    pub(crate) revisions: &'a [RevisionSummary],
+    /// The deployment or service whose logs a click opens.
+    pub(crate) logs: Option<&'a str>,
+    /// The time to shade.
+    pub(crate) incident: Option<[Timestamp; 2]>,
+}
+
+impl<'a> ChartFrame<'a> {
+    pub(crate) fn new(visit: &'a Visit, history: &'a UsageHistory) -> Self {
+        Self { visit, history, revisions: &[], logs: None, incident: None }
+    }
+
+    /// Draws a graph for each measure of a series.
+    pub(crate) fn draw(&self, measures: &[Measure], series: Option<&UsageSeries>) -> Markup {
+        html! { div.charts { @for measure in measures { (measure.of(series).chart(self)) } } }
+    }
+
+    fn draw_incident(&self, length: Duration) -> Markup {
+        let Some(times) = self.incident else { return html! {} };
+        let [left, right] = times.map(|at| locate_time(at, self.history.start, length));
+        let width = format!("{:.1}%", (right - left).max(0.0));
+        html! { svg { rect x=(format!("{left:.1}%")) width=(width) height="100%" {} } }
+    }
+}
+
+/// Returns the position of a time in a graph, in percent.
+fn locate_time(at: Timestamp, start: Timestamp, length: Duration) -> f32 {
+    at.since(start).div_duration_f32(length).min(1.0) * 100.0
 }
 
 /// Marks the revisions that were created within a graph's period.
@@ -227,7 +284,7 @@ fn draw_revisions(revisions: &[RevisionSummary], start: Timestamp, length: Durat
     let mut marks = Vec::new();
     let mut previous_percent = f32::MAX;
     for revision in shown {
-        let percent = revision.at.since(start).div_duration_f32(length).min(1.0) * 100.0;
+        let percent = locate_time(revision.at, start, length);
         let has_room = previous_percent - percent > LABEL_WIDTH_PERCENT;
         previous_percent = percent;
 
@@ -260,4 +317,8 @@ pub(crate) fn note_missing_nodes(history: &UsageHistory) -> Markup {
 
     let nodes = history.missing_nodes.join(", ");
     super::note(Some(format!("The graphs lack the share of {nodes}.")))
+}
+
+fn format_number(value: f32) -> String {
+    units::number(value).trim_end_matches(".0").to_owned()
 }

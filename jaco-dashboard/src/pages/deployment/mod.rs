@@ -4,29 +4,33 @@ mod rollout;
 mod service;
 
 use jaco_client::{
-    Error, ErrorCode, RevisionSummary, StatusQuery, StatusView,
+    Error, ErrorCode, LastDeploy, RevisionSummary, StatusQuery, StatusView,
     model::{
-        DeploymentName, DeploymentState, DeploymentStatus, ProblemSubject, ReplicaStatus,
+        DeploymentName, DeploymentState, DeploymentStatus, Exposure, ProblemSubject, ReplicaStatus,
         RunStatus, ServiceName, ServiceStatus, UsageHistory, VolumeDetails, units,
     },
 };
 use maud::{Markup, html};
 
+use super::{
+    overview::{read_exposure, render_author, render_loss, render_urls, render_version},
+    replicas::render_replicas,
+};
 use crate::{
     actions::Action,
     html::{
         Tone, badge,
-        charts::{Measure, note_missing_nodes, sum_services},
+        charts::{ChartFrame, Measure, note_missing_nodes, sum_services},
         chip, current_badge, explain_link,
         layout::{Page, Refresh},
         note, periods, plain,
         problems::render_problems,
-        prose_with_times, shorten_replica, table, time,
+        prose, shorten_replica, table, time,
     },
     visit::{Visit, link_to, refuse},
 };
 
-const GRAPH_POINTS: u32 = 120;
+const GRAPH_POINTS: u32 = 60;
 
 /// Everything that the sections of the page show.
 struct DeploymentView<'a> {
@@ -36,6 +40,7 @@ struct DeploymentView<'a> {
     volumes: Vec<VolumeDetails>,
     usage: UsageHistory,
     revisions: Vec<RevisionSummary>,
+    deploy: Option<LastDeploy>,
 }
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
@@ -58,6 +63,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
         client.volume_details(false),
         visit.read_usage(GRAPH_POINTS, Some(&name))
     );
+    let (deploys, exposure) = tokio::try_join!(visit.read_deploys(), read_exposure(visit))?;
     let view = DeploymentView {
         visit,
         status: &status,
@@ -65,18 +71,21 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
         volumes: volumes?,
         usage: usage?,
         revisions: revisions?,
+        deploy: deploys.into_iter().find(|own| own.deployment == name),
     };
     let mut problems = Vec::from_iter(visit.list_problems());
     problems.retain(|problem| problem.deployments.contains(&name));
 
     let body = html! {
+        (view.render_facts(&exposure))
         section { (view.render_mode()) }
         section { (render_problems(visit, &problems)) }
         section { (view.render_rollout()) }
         section { (super::repos::render_commits(visit, &repos?, Some(&name))) }
+        section { (view.render_usage()) }
         section { (view.render_services()) }
         section { (super::updates::render_images(visit, &updates?)) }
-        section { (view.render_usage()) }
+        section { h2 { "Replicas" } (render_replicas(visit, status.replicas())) }
         section { (view.render_runs()) }
     };
 
@@ -124,49 +133,90 @@ impl DeploymentView<'_> {
 
         html! {
             @if let Some(reason) = row.reason.as_ref().filter(|_| is_shown) {
-                div.card.heading {
-                    p { (prose_with_times(self.visit.now, reason)) }
-                    @if is_in_maintenance {
-                        (Action::EndMaintenance.button(self.visit, row.name.as_str()))
-                    }
-                }
+                p.card.well.warn[is_in_maintenance] { (prose(reason)) }
             }
         }
     }
 
-    fn render_tools(&self) -> Markup {
-        let row = self.row;
+    fn render_facts(&self, exposure: &Exposure) -> Markup {
+        let Self { visit, row, .. } = self;
         let name = row.name.as_str();
+        let deploy = self.deploy.as_ref();
 
         html! {
-            (render_state(self.visit, row))
-            small { "revision " (row.revision) ", " (time(self.visit.now, row.updated_at)) }
+            div.card.stack {
+                dl.facts {
+                    div { dt { "URL" } dd { (render_urls(row)) } }
+                    div { dt { "Version" } dd { (render_version(row, deploy)) } }
+                    div { dt { "Deployed" } dd { (render_author(visit, row, deploy)) } }
+                    @if let Some(at) = deploy.and_then(|own| own.expires_at) {
+                        div { dt { "Expires" } dd { (time(visit.now, at)) } }
+                    } @else {
+                        div {
+                            dt { "Data at risk" }
+                            dd { (render_loss(visit, exposure, &row.name)) }
+                        }
+                    }
+                }
+                div.tools { @for action in self.list_actions() { (action.button(visit, name)) } }
+            }
+        }
+    }
+
+    fn list_actions(&self) -> Vec<Action> {
+        let mut actions = match self.row.state {
+            DeploymentState::Deleting => return Vec::new(),
+            DeploymentState::Stopped => vec![Action::Start],
+            _ => vec![Action::Restart, Action::Stop],
+        };
+        if self.visit.is_in_maintenance(&self.row.name) {
+            actions.push(Action::EndMaintenance);
+        } else if !self.row.routes.is_empty() {
+            actions.push(Action::BeginMaintenance);
+        }
+        if self.deploy.as_ref().is_some_and(|own| own.preview_of.is_some()) {
+            actions.extend([Action::ExtendPreview, Action::DeletePreview]);
+        }
+        actions
+    }
+
+    fn render_tools(&self) -> Markup {
+        let name = self.row.name.as_str();
+
+        html! {
+            (render_state(self.visit, self.row))
+            small { "revision " (self.row.revision) }
             div.tools {
                 a.button href=(link_to("logs", name)) { "Logs" }
                 a.button href=(link_to("revisions", name)) { "History" }
                 a.button href=(link_to("timeline", name)) { "Timeline" }
-                (Action::Restart.button(self.visit, name))
+                a.button href=(link_to("manifest", name)) { "Manifest" }
             }
+        }
+    }
+
+    /// Returns the frame for the graphs of the deployment, or of one of its services.
+    fn frame_charts<'a>(&'a self, name: &'a str) -> ChartFrame<'a> {
+        ChartFrame {
+            revisions: &self.revisions,
+            logs: Some(name),
+            ..ChartFrame::new(self.visit, &self.usage)
         }
     }
 
     fn render_usage(&self) -> Markup {
         let total = sum_services(&self.usage);
-
+        let frame = self.frame_charts(self.row.name.as_str());
         // Only routes count requests.
-        let mut measures = Vec::new();
-        if !self.row.routes.is_empty() {
-            measures.extend(Measure::TRAFFIC);
-        }
-        measures.extend(Measure::RESOURCES);
+        let (title, measures) = if self.row.routes.is_empty() {
+            ("Usage", Measure::RESOURCES)
+        } else {
+            ("Traffic", Measure::TRAFFIC)
+        };
 
         html! {
-            div.heading { h2 { "Usage" } (periods(self.visit)) }
-            div.card.charts {
-                @for measure in measures {
-                    (measure.of(Some(&total)).chart(&self.usage, &self.revisions))
-                }
-            }
+            div.heading { h2 { (title) } (periods(self.visit)) }
+            div.card { (frame.draw(&measures, Some(&total))) }
             (note_missing_nodes(&self.usage))
         }
     }

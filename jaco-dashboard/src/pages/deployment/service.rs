@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use super::{DeploymentView, render_replica};
 use crate::{
     actions::Action,
-    html::{charts::Measure, current_badge, explain_link, note, time},
+    html::{charts::Measure, current_badge, explain_link, note, strip_digest, time},
     pages::routes::route_link,
     visit::link_to,
 };
@@ -54,8 +54,20 @@ impl DeploymentView<'_> {
                     (self.render_volumes(service))
                 }
                 (note(reason))
+                @if !is_job { (self.draw_service(service, &id)) }
             }
         }
+    }
+
+    fn draw_service(&self, service: &ServiceStatus, id: &str) -> Markup {
+        // If it has all routes, the graphs of the deployment show its traffic.
+        let routes = &self.row.routes;
+        let own_routes = routes.iter().filter(|route| route.service == service.name).count();
+        let mut measures = Measure::RESOURCES.to_vec();
+        if (1..routes.len()).contains(&own_routes) {
+            measures.extend(Measure::TRAFFIC);
+        }
+        self.frame_charts(id).draw(&measures, self.usage.services.get(id))
     }
 
     /// Returns whether a service runs to completion. Its status does not have its mode.
@@ -118,10 +130,6 @@ impl DeploymentView<'_> {
             }
         }
     }
-}
-
-fn strip_digest(image: &str) -> &str {
-    image.split_once('@').map_or(image, |(name, _digest)| name)
 }
 
 /// Shows the CPU and the memory that all replicas of a service use, if they were recorded.
