@@ -3,10 +3,10 @@
 use jaco_client::model::{ClusterProblem, OperatorAction, ProblemSubject, Remedy, units};
 use maud::{Markup, html};
 
-use super::{Tone, prose_with_times, time};
+use super::{Tone, humanize, prose, time};
 use crate::{
     actions::Action,
-    visit::{Visit, link_to},
+    visit::{Visit, link, link_to},
 };
 
 const MAX_SHOWN_PROBLEMS: usize = 5;
@@ -36,43 +36,54 @@ pub(crate) fn rate_problem(problem: &ClusterProblem) -> (Tone, &'static str) {
     }
 }
 
+/// Counts the problems that have not recovered, and rates the worst of them.
+pub(crate) fn count_trouble(visit: &Visit) -> (usize, Tone) {
+    let open = || visit.list_problems().filter(|problem| problem.recovered_at.is_none());
+    let is_critical = open().any(|problem| problem.is_critical && !problem.is_preview);
+    (open().count(), if is_critical { Tone::Bad } else { Tone::Warning })
+}
+
+/// Returns the URL of a problem's page. Its id alone would also name the next incident.
+pub(crate) fn link_incident(problem: &ClusterProblem) -> String {
+    link("incident", &[("name", &problem.id), ("at", &problem.since.0.to_string())])
+}
+
+/// Shows a problem in a few lines, with the rest folded.
 pub(crate) fn render_problem(visit: &Visit, problem: &ClusterProblem) -> Markup {
-    let first_line = problem.last_output.len().saturating_sub(MAX_OUTPUT_LINES);
-    let output = &problem.last_output[first_line..];
     let (tone, label) = rate_problem(problem);
 
     html! {
         article.card.problem.(tone.class()) {
             div.heading {
-                h3 { (problem.title) }
-                span.state { (label) }
-                @if problem.is_preview { span.state { "preview" } }
+                h3 { a.name href=(link_incident(problem)) { (problem.title) } }
+                (tone.badge(label))
+                @if problem.is_preview { (Tone::Idle.badge("preview")) }
                 (render_course(visit, problem))
             }
-            dl {
-                dt { "Cause" }
-                // The cause quotes the output, whose backticks are not ours.
-                @if output.is_empty() {
-                    dd { (prose_with_times(visit.now, &problem.cause)) }
-                } @else {
-                    dd { (problem.cause) }
-                }
-
-                @if !problem.effects.is_empty() {
-                    dt { "Effects" }
-                    dd { @for effect in &problem.effects { p { (effect) } } }
-                }
-
-                @if !output.is_empty() {
-                    dt { "Output" }
-                    dd { pre { @for line in output { (format!("{line:.MAX_LINE_CHARS$}\n")) } } }
-                }
-
-                @if problem.recovered_at.is_none() {
-                    dt { "Next" }
-                    dd.stack { (render_remedies(visit, problem)) }
+            p { (render_cause(problem)) }
+            @if !problem.effects.is_empty() { small { (problem.effects.join(" · ")) } }
+            @if problem.recovered_at.is_none() {
+                details {
+                    summary { "What to do" }
+                    div.stack { (render_output(problem)) (render_remedies(visit, problem)) }
                 }
             }
+        }
+    }
+}
+
+pub(crate) fn render_cause(problem: &ClusterProblem) -> Markup {
+    // The cause quotes the output, whose backticks are not ours.
+    if problem.last_output.is_empty() { prose(&problem.cause) } else { humanize(&problem.cause) }
+}
+
+pub(crate) fn render_output(problem: &ClusterProblem) -> Markup {
+    let first_line = problem.last_output.len().saturating_sub(MAX_OUTPUT_LINES);
+    let output = &problem.last_output[first_line..];
+
+    html! {
+        @if !output.is_empty() {
+            pre { @for line in output { (format!("{line:.MAX_LINE_CHARS$}\n")) } }
         }
     }
 }
@@ -91,7 +102,7 @@ fn render_course(visit: &Visit, problem: &ClusterProblem) -> Markup {
     }
 }
 
-fn render_remedies(visit: &Visit, problem: &ClusterProblem) -> Markup {
+pub(crate) fn render_remedies(visit: &Visit, problem: &ClusterProblem) -> Markup {
     html! {
         // Nodes before 0.1.3 send only the command.
         @if problem.remedies.is_empty() {
@@ -102,7 +113,7 @@ fn render_remedies(visit: &Visit, problem: &ClusterProblem) -> Markup {
                 (render_button(visit, remedy))
                 code.command { (remedy.command) }
                 @if !remedy.effect.is_empty() {
-                    small { (prose_with_times(visit.now, &remedy.effect)) }
+                    small { (prose(&remedy.effect)) }
                 }
             }
         }
@@ -125,7 +136,10 @@ fn render_button(visit: &Visit, remedy: &Remedy) -> Markup {
             link_to_page("logs", "Logs", deployment.as_str())
         }
         OperatorAction::Explain { name } => link_to_page("explain", "Explain", name),
-        OperatorAction::InspectNode { node } => link_to_page("nodes", "Nodes", node.as_str()),
+        OperatorAction::InspectNode { node } => link_to_page("nodes", "Show node", node.as_str()),
+        OperatorAction::ShowBuildLog { deployment, .. } => {
+            link_to_page("build", "Build log", deployment.as_str())
+        }
         OperatorAction::ListCopies | OperatorAction::ShowProtection => {
             link_to_page("volumes", "Volumes", "")
         }

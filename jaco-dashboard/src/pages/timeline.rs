@@ -1,5 +1,7 @@
 //! Shows the audit log, the events of replicas and the problems in one list.
 
+use std::{collections::BTreeSet, ops::Range};
+
 use futures::TryStreamExt as _;
 use jaco_client::{
     AuditQuery, Error, EventQuery, StatusQuery, StatusView,
@@ -15,13 +17,15 @@ use crate::{
         badge,
         layout::{Page, Refresh},
         note, periods, plain,
-        problems::rate_problem,
+        problems::{link_incident, rate_problem, render_cause},
         select, table, time,
     },
     visit::Visit,
 };
 
 const MAX_ROWS: usize = 100;
+/// The number of changes that an incident shows from before its beginning, and from after it.
+const MAX_CHANGES: usize = 5;
 const MAX_VALUE_CHARS: usize = 200;
 /// The entries of a payload that can name the subject of an event, the most specific first.
 const SUBJECT_KEYS: [&str; 5] = ["volume", "replica", "deployment", "node", "domain"];
@@ -46,9 +50,7 @@ impl TimelineEntry {
         use ReplicaState::{Completed, Pending, Pulling, Running, Starting, Stopping};
 
         match self {
-            Self::Audit(record) => {
-                matches!(record.exact_type, AuditType::SubnetAllocated | AuditType::SubnetReleased)
-            }
+            Self::Audit(record) => is_bookkeeping(record),
             Self::Replica(event) => match event.state {
                 Pending | Pulling | Starting | Stopping => true,
                 Running | Completed => is_scheduled(status, &event.replica),
@@ -112,6 +114,56 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     Ok(Page::new("Timeline", body).with_tools(periods(visit)).with_refresh(Refresh::Slow))
 }
 
+/// Shows the last changes before an incident, and those during it. Without `deployments`, all count.
+pub(super) async fn render_changes(
+    visit: &Visit,
+    period: Range<Timestamp>,
+    began: Timestamp,
+    deployments: &BTreeSet<DeploymentName>,
+) -> Result<Markup, Error> {
+    let mut query = AuditQuery::default().with_since(period.start);
+    query.until = Some(period.end);
+    let mut records: Vec<_> = visit.client.audit_log(&query).await?.try_collect().await?;
+    records.retain(|record| {
+        let owner = find_deployment(record).filter(|_| !deployments.is_empty());
+        !is_bookkeeping(record)
+            && owner.is_none_or(|owner| deployments.iter().any(|own| own.as_str() == owner))
+    });
+    let (earlier, later): (Vec<_>, Vec<_>) = records.iter().rev().partition(|own| own.at < began);
+
+    let list = |records: &[&AuditRecord]| {
+        let rows = records.iter().take(MAX_CHANGES).map(|record| {
+            let [subject, event, _, author, details] = list_audit_record(record, visit.now);
+            let distance = if record.at < began {
+                format!("{} before", units::age(began, record.at))
+            } else {
+                format!("{} later", units::age(record.at, began))
+            };
+            [subject, event, html! { time datetime=(record.at) { (distance) } }, author, details]
+        });
+        table(
+            ["Subject", "Event", "Time", "By", "Details"],
+            rows,
+            "The audit log has no change in the hour before.",
+        )
+    };
+    Ok(html! {
+        h2 { "What changed just before" }
+        (list(&earlier))
+        @if !later.is_empty() { h2 { "What happened next" } (list(&later)) }
+    })
+}
+
+/// Returns the deployment that a record is about. Some records name only a replica.
+fn find_deployment(record: &AuditRecord) -> Option<&str> {
+    let name = record.payload.get("deployment").or(record.payload.get("replica"))?;
+    name.split('.').next()
+}
+
+fn is_bookkeeping(record: &AuditRecord) -> bool {
+    matches!(record.exact_type, AuditType::SubnetAllocated | AuditType::SubnetReleased)
+}
+
 /// Reads the entries of one deployment, or of everything that the user may see.
 async fn read_entries(
     visit: &Visit,
@@ -120,8 +172,7 @@ async fn read_entries(
 ) -> Result<Vec<TimelineEntry>, Error> {
     let mut entries = Vec::new();
 
-    let ended = visit.problems.iter().flat_map(|report| &report.ended);
-    for problem in visit.list_problems().chain(ended) {
+    for problem in visit.list_incidents() {
         if deployment.as_ref().is_none_or(|chosen| problem.deployments.contains(chosen)) {
             entries.push(TimelineEntry::Problem(Box::new(problem.clone())));
         }
@@ -129,7 +180,7 @@ async fn read_entries(
 
     let mut records = visit.client.audit_log(&AuditQuery::default().with_since(since)).await?;
     while let Some(record) = records.try_next().await? {
-        let owner = record.payload.get("deployment").map(String::as_str);
+        let owner = find_deployment(&record);
         if deployment.as_ref().is_none_or(|chosen| owner == Some(chosen.as_str())) {
             entries.push(TimelineEntry::Audit(record));
         }
@@ -154,8 +205,11 @@ fn list_audit_record(record: &AuditRecord, now: Timestamp) -> [Markup; 5] {
         facts.remove("deployment");
     }
 
-    let details: Vec<_> =
-        facts.iter().map(|(key, value)| format!("{key}: {value:.MAX_VALUE_CHARS$}")).collect();
+    facts.retain(|_, value| !matches!(value.as_str(), "" | "false"));
+    let details: Vec<_> = facts
+        .iter()
+        .map(|(key, value)| format!("{}: {value:.MAX_VALUE_CHARS$}", key.replace('_', " ")))
+        .collect();
 
     [
         plain(subject.as_deref().unwrap_or("cluster")),
@@ -183,10 +237,10 @@ fn list_problem(problem: &ClusterProblem, now: Timestamp) -> [Markup; 5] {
     let course = if is_over { "lasted" } else { "for" };
 
     [
-        plain(&problem.title),
+        html! { a.name href=(link_incident(problem)) { (problem.title) } },
         tone.badge(label),
         time(now, problem.since),
         html! {},
-        html! { small { (course) " " (duration) " · " (problem.cause) } },
+        html! { small { (course) " " (duration) " · " (render_cause(problem)) } },
     ]
 }
