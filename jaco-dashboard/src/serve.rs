@@ -64,7 +64,8 @@ impl Dashboard {
                 .timer(TokioTimer::new())
                 .header_read_timeout(READ_TIMEOUT)
                 .max_buf_size(MAX_REQUEST_BYTES)
-                .serve_connection(TokioIo::new(io), service);
+                .serve_connection(TokioIo::new(io), service)
+                .with_upgrades();
             connections.spawn(timeout(CONNECTION_LIFETIME, connection));
         }
     }

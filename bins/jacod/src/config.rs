@@ -96,6 +96,8 @@ pub(crate) struct Config {
     pub(crate) dashboard_addr: Option<SocketAddr>,
     /// A name of the dashboard, besides the node's name and IP addresses.
     pub(crate) dashboard_domain: Option<Domain>,
+    /// True if the dashboard offers terminals into replicas.
+    pub(crate) dashboard_terminal: bool,
     /// Disk space for the logs of removed containers; absent for the node's default.
     pub(crate) log_archive_size: Option<u64>,
     /// The memory limit of a build; absent for half of the host's memory.
@@ -142,6 +144,7 @@ impl Default for Config {
             metrics_addr: None,
             dashboard_addr: None,
             dashboard_domain: None,
+            dashboard_terminal: false,
             log_archive_size: None,
             build_memory: None,
             build_timeout: None,
@@ -289,6 +292,7 @@ schema! {
     metrics_addr: Spanned<String>,
     dashboard_addr: Spanned<String>,
     dashboard_domain: Spanned<String>,
+    dashboard_terminal: bool,
     log_archive_size: Spanned<String>,
     build_memory: Spanned<String>,
     build_timeout: Spanned<String>,
@@ -389,6 +393,7 @@ pub(crate) fn parse(file: &str, text: &str) -> Result<Config, ConfigError> {
             .transpose()?,
         metrics_addr: socket_address("metrics_addr", &read.metrics_addr, value)?,
         dashboard_addr: socket_address("dashboard_addr", &read.dashboard_addr, value)?,
+        dashboard_terminal: read.dashboard_terminal.unwrap_or(false),
         dashboard_domain: (read.dashboard_domain.as_ref())
             .map(|v| {
                 v.value

@@ -108,6 +108,7 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
     let docker =
         DockerBuilder::new(&config.engine_socket, config.build_memory, config.build_timeout);
     let detects_address = detects_address(&config);
+    let has_terminal = config.dashboard_terminal;
     let dashboard = match config.dashboard_addr {
         Some(address) => Some((
             TcpListener::bind(address).await.map_err(DaemonError::Dashboard)?,
@@ -158,6 +159,7 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
         let incoming = web.accept_tls(listener).map_err(DaemonError::Dashboard)?;
         tokio::spawn(
             Dashboard::with_login(names, move |token, visitor| web.connect(token, visitor))
+                .with_terminal(has_terminal)
                 .serve(incoming),
         );
     }

@@ -16,7 +16,12 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let explanations = visit.client.explain(name).await?;
 
     let tools = html! {
-        @if explanations.iter().any(has_logs) { a.button href=(link_to("logs", name)) { "Logs" } }
+        @if explanations.iter().any(has_logs) {
+            div.tools {
+                a.button href=(link_to("logs", name)) { "Logs" }
+                @if let Ok(id) = name.parse() { (super::replicas::link_terminal(visit, &id)) }
+            }
+        }
     };
     let body = html! {
         @for explanation in &explanations { (render_explanation(explanation)) }

@@ -45,8 +45,9 @@ pub async fn run(args: &DashboardArgs, client: &Client, out: &mut Output) -> Res
     }
 
     tokio::select! {
-    () = dashboard.serve_tcp(listener) => Ok(()),
-    interrupted = tokio::signal::ctrl_c() => interrupted.map_err(Error::Terminal), }
+        () = dashboard.with_terminal(true).serve_tcp(listener) => Ok(()),
+        interrupted = tokio::signal::ctrl_c() => interrupted.map_err(Error::Terminal),
+    }
 }
 
 /// Opens a URL if there is a desktop. A failure does not matter, because the URL has been printed.

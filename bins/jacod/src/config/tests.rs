@@ -49,6 +49,7 @@ fn every_key_has_an_effect() {
         "metrics_addr: 127.0.0.1:9",
         "dashboard_addr: 127.0.0.1:10",
         "dashboard_domain: Jaco.example",
+        "dashboard_terminal: true",
         "log_archive_size: 1G",
         "build_memory: 2g",
         "build_timeout: 1h",
