@@ -3,125 +3,29 @@
 //! A GET request asks the cluster for a dry run and says what the action will do. The form on that
 //! page performs it.
 
+mod drains;
+mod kinds;
+mod modes;
 mod perform;
 mod plans;
+mod volumes;
 
 use jaco_client::{
     Error, ErrorCode, MoveOptions, RestoreOptions,
-    model::{NodeName, OperatorAction, Role, Timestamp},
+    model::{NodeName, OperatorAction, Timestamp},
 };
 use maud::{Markup, html};
 
-pub(crate) use self::perform::perform;
+pub(crate) use self::{kinds::Action, perform::perform};
 use crate::{
     html::{
         layout::{Page, render_error},
-        prose_with_times,
+        prose,
     },
-    visit::{Visit, link, link_to, refuse},
+    visit::{Visit, link, refuse},
 };
 
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Action {
-    Restart,
-    Scale,
-    RollBack,
-    Run,
-    Drain,
-    Uncordon,
-    BackUp,
-    Move,
-    Restore,
-    Promote,
-    EndMaintenance,
-    Update,
-    RollBackWithData,
-}
-
 impl Action {
-    const ALL: [Self; 13] = [
-        Self::Restart,
-        Self::Scale,
-        Self::RollBack,
-        Self::Run,
-        Self::Drain,
-        Self::Uncordon,
-        Self::BackUp,
-        Self::Move,
-        Self::Restore,
-        Self::Promote,
-        Self::EndMaintenance,
-        Self::Update,
-        Self::RollBackWithData,
-    ];
-
-    fn from_visit(visit: &Visit) -> Result<Self, Error> {
-        let action = Self::ALL.into_iter().find(|action| action.page() == visit.page);
-        action.ok_or_else(|| refuse(ErrorCode::PathNotFound, "there is no such page"))
-    }
-
-    fn page(self) -> &'static str {
-        match self {
-            Self::Restart => "restart",
-            Self::Scale => "scale",
-            Self::RollBack => "rollback",
-            Self::Run => "run",
-            Self::Drain => "drain",
-            Self::Uncordon => "uncordon",
-            Self::BackUp => "backup",
-            Self::Move => "move",
-            Self::Restore => "restore",
-            Self::Promote => "promote",
-            Self::EndMaintenance => "end-maintenance",
-            Self::Update => "update",
-            Self::RollBackWithData => "rollback-with-data",
-        }
-    }
-
-    /// Returns the verb in the title of its page.
-    fn verb(self) -> &'static str {
-        match self {
-            Self::Restart => "Restart",
-            Self::Scale => "Scale",
-            Self::RollBack => "Roll back",
-            Self::Run => "Run",
-            Self::Drain => "Drain",
-            Self::Uncordon => "Uncordon",
-            Self::BackUp => "Back up",
-            Self::Move => "Move",
-            Self::Restore => "Restore",
-            Self::Promote => "Promote",
-            Self::EndMaintenance => "End the maintenance of",
-            Self::Update => "Update",
-            Self::RollBackWithData => "Roll back the images and data of",
-        }
-    }
-
-    /// Returns the label of its buttons.
-    fn label(self) -> &'static str {
-        match self {
-            Self::Run => "Run now",
-            Self::EndMaintenance => "End maintenance",
-            Self::RollBackWithData => "Roll back with data",
-            _ => self.verb(),
-        }
-    }
-
-    fn required_role(self) -> Role {
-        match self {
-            Self::Drain | Self::Uncordon => Role::Admin,
-            Self::Restart | Self::Scale | Self::RollBack | Self::Run => Role::Deployer,
-            Self::BackUp | Self::Move | Self::Restore | Self::Promote => Role::Deployer,
-            Self::EndMaintenance | Self::Update | Self::RollBackWithData => Role::Deployer,
-        }
-    }
-
-    fn is_offered(self, visit: &Visit, name: &str) -> bool {
-        let deployment = (self.required_role() < Role::Admin).then(|| deployment_part(name));
-        visit.who.as_ref().is_none_or(|who| who.role >= self.required_role())
-            && !visit.is_outside_limit(deployment)
-    }
-
     /// Shows a link to the page that performs a remedy, if the dashboard has one.
     pub(crate) fn button_for(visit: &Visit, remedy: &OperatorAction) -> Markup {
         use OperatorAction as Remedy;
@@ -149,12 +53,23 @@ impl Action {
             Remedy::RollbackWithData { deployment, revision: None } => {
                 (Self::RollBackWithData, deployment.to_string())
             }
+            Remedy::RollbackWithData { deployment, revision: Some(revision) } => {
+                let fields = [("name", deployment.as_str()), ("to", &revision.to_string())];
+                return Self::RollBackWithData.button_with(visit, &fields);
+            }
             Remedy::Drain { node } => (Self::Drain, node.to_string()),
             Remedy::Uncordon { node } => (Self::Uncordon, node.to_string()),
             Remedy::BackUp { volume } => (Self::BackUp, volume.to_string()),
             Remedy::Move { volume } => (Self::Move, volume.to_string()),
             Remedy::Restore { volume } => (Self::Restore, volume.to_string()),
             Remedy::Promote { volume } => (Self::Promote, volume.to_string()),
+            Remedy::RestoreLost { deployment } => (Self::RestoreLost, deployment.to_string()),
+            Remedy::Drill { deployment } => (Self::Drill, deployment.to_string()),
+            Remedy::TestNotification { target } => (Self::TestTarget, target.clone()),
+            Remedy::TestBackupTarget => (Self::TestBackupTarget, String::new()),
+            Remedy::SyncRepo { repo, allow, force: false, .. } if allow.is_empty() => {
+                (Self::SyncRepo, repo.to_string())
+            }
             _ => return html! {},
         };
         action.button(visit, &name)
@@ -176,27 +91,18 @@ impl Action {
             description.push_str(value);
         }
 
+        // A remedy leads back to its incident, which shows whether it has helped.
+        let mut fields = fields.to_vec();
+        if visit.page == "incident" {
+            fields.push(("incident", visit.fields.text("name")));
+        }
+
         html! {
             @if self.is_offered(visit, name) {
-                a.button href=(link(self.page(), fields)) aria-label=(description) {
+                a.button.action href=(link(self.page(), &fields)) aria-label=(description) {
                     (self.label())
                 }
             }
-        }
-    }
-
-    /// Returns the page that shows its progress.
-    fn link_progress(self, name: &str) -> String {
-        match self {
-            Self::Drain | Self::Uncordon => "./nodes".to_owned(),
-            Self::BackUp | Self::Move | Self::Restore | Self::Promote => "./volumes".to_owned(),
-            Self::Restart
-            | Self::Scale
-            | Self::RollBack
-            | Self::Run
-            | Self::EndMaintenance
-            | Self::Update
-            | Self::RollBackWithData => link_to("deployment", deployment_part(name)),
         }
     }
 }
@@ -233,12 +139,15 @@ pub(crate) async fn preview(visit: &Visit) -> Result<Page, Error> {
         if plan.obstacle.is_some() { "This is not possible now" } else { "What will happen" };
 
     let body = html! {
+        @if !visit.fields.text("passed").is_empty() {
+            p.card.well.good.confirm role="status" { "The test has passed." }
+        }
         form.card.stack.confirm method="post" {
             h2 { (heading) }
             @if let Some(error) = &plan.obstacle { (render_error(error)) }
             ul {
                 @if plan.obstacle.is_none() {
-                    @for step in &plan.steps { li { (prose_with_times(visit.now, step)) } }
+                    @for step in &plan.steps { li { (prose(step)) } }
                 }
             }
             (plan.details)
@@ -250,9 +159,10 @@ pub(crate) async fn preview(visit: &Visit) -> Result<Page, Error> {
 
             div.tools {
                 button.primary disabled[plan.obstacle.is_some()] { (action.label()) }
-                a.button href=(action.link_progress(name)) { "Cancel" }
+                a.button href=(action.link_origin(visit, name)) { "Back" }
             }
         }
     };
-    Ok(Page::fixed(format!("{} {name}", action.verb()), body))
+    let title = format!("{}: {name}", action.label());
+    Ok(Page::fixed(title.trim_end_matches(": "), body))
 }

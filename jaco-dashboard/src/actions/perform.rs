@@ -1,12 +1,16 @@
 //! Carries out a confirmed action.
 
 use jaco_client::{
-    DataRollbackOptions, Error, ErrorCode, PromoteOptions, TaskOptions, UpdateOptions,
-    VolumeBackupOptions,
-    model::{Availability, ServiceName},
+    DataRollbackOptions, DeploymentRestoreOptions, Error, ErrorCode, PromoteOptions, SyncOptions,
+    TaskOptions, UndeleteOptions, UpdateOptions, VolumeBackupOptions,
+    model::{Availability, CopyId, ServiceName},
 };
 
-use super::{Action, read_move_options, read_restore_options};
+use super::{
+    Action, drains,
+    modes::{read_duration, read_expiry},
+    read_move_options, read_restore_options,
+};
 use crate::visit::{ServiceSelection, Visit, refuse};
 
 /// Performs the action of a form, and returns the page that shows its progress.
@@ -16,7 +20,7 @@ pub(crate) async fn perform(visit: &Visit) -> Result<String, Error> {
 
     Box::pin(call_cluster(action, visit, name)).await?;
 
-    Ok(action.link_progress(name))
+    Ok(action.link_progress(visit, name))
 }
 
 async fn call_cluster(action: Action, visit: &Visit, name: &str) -> Result<(), Error> {
@@ -81,6 +85,35 @@ async fn call_cluster(action: Action, visit: &Visit, name: &str) -> Result<(), E
         Action::Promote => {
             let _transfer = client.volume(name).start_promotion(&PromoteOptions::new()).await?;
         }
+        Action::RestoreLost => {
+            let options = DeploymentRestoreOptions::new().with_only_lost(true);
+            client.start_deployment_restore(&name.parse()?, &options).await?;
+        }
+        Action::Undelete => {
+            let options = UndeleteOptions::new().with_copy(CopyId::from(visit.fields.text("copy")));
+            let _transfer = client.volume(name).start_undelete(&options).await?;
+        }
+        Action::ExtendPreview => {
+            let preview = name.parse()?;
+            let remaining = read_expiry(visit, &preview).await?.since(visit.now);
+            client.renew_preview(&preview, remaining + read_duration(visit)?).await?;
+        }
+        Action::DeletePreview => {
+            // The dashboard deletes nothing but previews.
+            let preview = name.parse()?;
+            read_expiry(visit, &preview).await?;
+            client.delete(&preview, true).await?;
+        }
+        Action::DrainWithData => drains::evacuate(client, name.parse()?).await?,
+        Action::Drill => _ = client.start_drills(&[name.parse()?]).await?,
+        Action::SyncRepo => _ = client.sync_repo(&name.parse()?, &SyncOptions::new()).await?,
+        Action::Silence => _ = client.silence_problem(name, read_duration(visit)?).await?,
+        Action::Unsilence => client.unsilence_problem(name).await?,
+        Action::TestTarget => client.test_notification_target(name).await?,
+        Action::TestBackupTarget => _ = client.test_backup_targets().await?,
+        Action::Stop => _ = client.stop(&name.parse()?).await?,
+        Action::Start => _ = client.start(&name.parse()?).await?,
+        Action::BeginMaintenance => client.begin_maintenance(&name.parse()?, &[]).await?,
         Action::EndMaintenance => client.end_maintenance(&name.parse()?).await?,
     }
 

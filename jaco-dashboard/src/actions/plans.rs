@@ -1,17 +1,19 @@
 //! Describes what an action will do.
 
 use jaco_client::{
-    ApiError, Error, ErrorCode, Hazard, PromoteOptions, StatusQuery,
+    ApiError, Error, ErrorCode, Hazard, PromoteOptions,
     model::{
-        DeploymentName, Mode, NodeName, OperatorAction, ServiceName, ServiceSchedule, UpdateOrder,
-        VolumeRef, VolumeState, VolumeTransfer, units,
+        DeploymentName, Mode, OperatorAction, ServiceName, ServiceSchedule, UpdateOrder, units,
     },
 };
 use maud::{Markup, html};
 
-use super::{Action, deployment_part, read_move_options, read_restore_options, read_target_node};
+use super::{
+    Action, drains, modes, read_move_options, read_restore_options,
+    volumes::{self, describe_promotion, plan_backup, plan_transfer},
+};
 use crate::{
-    html::{chip, current_if, differences},
+    html::differences,
     pages::updates::read_updates,
     visit::{ServiceSelection, Visit, if_supported, refuse},
 };
@@ -24,17 +26,22 @@ pub(super) struct ActionPlan {
     /// The fields that tie the action to what was shown.
     pub(super) fixed: Vec<(&'static str, String)>,
     /// The action for a dry run. Transfers are described by dry runs of their own.
-    request: Option<OperatorAction>,
+    pub(super) request: Option<OperatorAction>,
     /// The reason why the action cannot be confirmed as it is.
     pub(super) obstacle: Option<Error>,
 }
 
 impl ActionPlan {
-    fn new(request: OperatorAction) -> Self {
+    pub(super) fn new(request: OperatorAction) -> Self {
         Self { request: Some(request), ..Self::default() }
     }
 
-    fn add_step(&mut self, step: impl Into<String>) {
+    pub(super) fn with_step(mut self, step: impl Into<String>) -> Self {
+        self.add_step(step);
+        self
+    }
+
+    pub(super) fn add_step(&mut self, step: impl Into<String>) {
         self.steps.push(step.into());
     }
 }
@@ -78,9 +85,30 @@ async fn describe(action: Action, visit: &Visit, name: &str) -> Result<ActionPla
             SelectedServices::read(visit, name).await?.plan_data_rollback(visit).await
         }
         Action::Run => Ok(SelectedServices::read(visit, name).await?.plan_run(name)),
-        Action::EndMaintenance => Ok(plan_end_of_maintenance(name.parse()?)),
-        Action::Drain => Box::pin(plan_drain(visit, &name.parse()?)).await,
-        Action::Uncordon => Ok(plan_uncordon(name.parse()?)),
+        Action::Stop => Ok(modes::plan_stop(name.parse()?)),
+        Action::Start => Ok(modes::plan_start(name.parse()?)),
+        Action::BeginMaintenance => Ok(modes::plan_maintenance(name.parse()?)),
+        Action::EndMaintenance => Ok(modes::plan_end_of_maintenance(name.parse()?)),
+        Action::ExtendPreview => modes::plan_extension(visit, name.parse()?).await,
+        Action::DeletePreview => modes::plan_deletion(visit, name.parse()?).await,
+        Action::SyncRepo => Ok(modes::plan_sync(name.parse()?)),
+        Action::Silence => Ok(modes::plan_silence(name)),
+        Action::Unsilence => {
+            Ok(ActionPlan::new(OperatorAction::Silence { problem: name.to_owned() })
+                .with_step("The targets hear of this problem again."))
+        }
+        Action::TestTarget => {
+            Ok(ActionPlan::new(OperatorAction::TestNotification { target: name.to_owned() })
+                .with_step(format!("{name} gets a test message.")))
+        }
+        Action::TestBackupTarget => Ok(ActionPlan::new(OperatorAction::TestBackupTarget)
+            .with_step("Every node tries the targets of backups. No backup changes.")),
+        Action::Drain => Box::pin(drains::plan_drain(visit, &name.parse()?)).await,
+        Action::DrainWithData => Box::pin(drains::plan_evacuation(visit, &name.parse()?)).await,
+        Action::Uncordon => Ok(drains::plan_uncordon(name.parse()?)),
+        Action::RestoreLost => volumes::plan_recovery(visit, name.parse()?).await,
+        Action::Undelete => Ok(volumes::plan_undelete(name, visit.fields.text("copy"))),
+        Action::Drill => Ok(volumes::plan_drill(name.parse()?)),
         Action::BackUp => plan_backup(visit, name).await,
         Action::Move => {
             let dry_run = client.volume(name).plan_move(&read_move_options(visit)?).await;
@@ -272,160 +300,4 @@ fn describe_restart(schedule: &ServiceSchedule) -> &'static str {
     } else {
         "starts a replacement before it stops each replica"
     }
-}
-
-async fn plan_drain(visit: &Visit, node: &NodeName) -> Result<ActionPlan, Error> {
-    // The first call fails if there is no such node.
-    let query = StatusQuery::default();
-    let (_, status, mut volumes) = tokio::try_join!(
-        visit.client.node(node),
-        visit.client.status(&query),
-        visit.client.volume_details(false)
-    )?;
-    volumes.retain(|volume| volume.summary.node == *node && volume.state == VolumeState::InUse);
-
-    let mut plan = ActionPlan::new(OperatorAction::Drain { node: node.clone() });
-    plan.add_step(format!("{node} takes no new replicas until you uncordon it."));
-    plan.add_step("These replicas are replaced on other nodes.");
-
-    plan.details = html! {
-        div {
-            @for replica in status.replicas().filter(|replica| replica.node == *node) {
-                (chip(replica, &replica.id))
-            }
-        }
-        @for volume in &volumes {
-            div.tools {
-                (Action::Move.button(visit, &volume.id))
-                (volume.id) " ties its services to this node, so move it first."
-            }
-        }
-    };
-    Ok(plan)
-}
-
-fn plan_end_of_maintenance(deployment: DeploymentName) -> ActionPlan {
-    let step = format!("The clients of {deployment} reach its services again.");
-    let mut plan = ActionPlan::new(OperatorAction::EndMaintenance { deployment });
-    plan.add_step(step);
-    plan
-}
-
-fn plan_uncordon(node: NodeName) -> ActionPlan {
-    let mut plan = ActionPlan::new(OperatorAction::Uncordon { node: node.clone() });
-    plan.add_step(format!(
-        "{node} takes new replicas again. Replicas that have left it stay where they are."
-    ));
-    plan
-}
-
-async fn plan_backup(visit: &Visit, volume: &str) -> Result<ActionPlan, Error> {
-    // A node before 0.1.3 has no dry run, so this checks that the user may see the deployment.
-    visit.client.deployment(&deployment_part(volume).parse()?, None, false).await?;
-
-    let mut plan = ActionPlan::new(OperatorAction::BackUp { volume: volume.into() });
-    plan.add_step(format!(
-        "{volume} is backed up together with the other volumes of its services, \
-         or dumped if jaco.yaml has a `dump` command."
-    ));
-    plan.add_step(
-        "Unless it is a dump, its writers are paused for a moment, \
-         or restarted if it has `consistency: stop`.",
-    );
-    plan.add_step("Older backups are then deleted according to `keep`.");
-    Ok(plan)
-}
-
-/// Describes a move or a restore by the result of its dry run.
-async fn plan_transfer(
-    visit: &Visit,
-    dry_run: Result<VolumeTransfer, Error>,
-) -> Result<ActionPlan, Error> {
-    let target = match &dry_run {
-        Ok(transfer) => Some(transfer.to.clone()),
-        Err(_) => read_target_node(visit)?,
-    };
-    let details = render_node_choice(visit, target.as_ref()).await?;
-
-    match dry_run {
-        Ok(transfer) => Ok(ActionPlan { details, ..describe_transfer(&transfer) }),
-        // Another node may be able to take the volume, so the choice stays on the page.
-        Err(error)
-            if matches!(error.code(), Some(ErrorCode::TransferFailed | ErrorCode::DiskFull)) =>
-        {
-            Ok(ActionPlan { details, obstacle: Some(error), ..ActionPlan::default() })
-        }
-        Err(error) => Err(error),
-    }
-}
-
-async fn render_node_choice(visit: &Visit, chosen: Option<&NodeName>) -> Result<Markup, Error> {
-    let nodes = visit.client.nodes().await?;
-
-    Ok(html! {
-        div {
-            small { "Target node" }
-            nav.periods aria-label="Target node" {
-                @for node in nodes.iter().map(|row| &row.node.name) {
-                    @let url = visit.link_with("to", node.as_str());
-                    a href=(url) aria-current=[current_if(chosen == Some(node))] { (node) }
-                }
-            }
-        }
-    })
-}
-
-fn describe_promotion(transfer: &VolumeTransfer) -> ActionPlan {
-    let volumes = VolumeRef::join(&transfer.volumes);
-    let VolumeTransfer { from, to, .. } = transfer;
-    let mut plan = ActionPlan::default();
-
-    plan.add_step(format!("The copy of {volumes} on {to} replaces the data on {from}."));
-    if let Some(loss) = &transfer.reason {
-        plan.add_step(format!("Note that {loss}."));
-    }
-    for service in &transfer.services {
-        plan.add_step(format!("`{service}` starts on {to}."));
-    }
-    plan.add_step(format!(
-        "Unless the volume has `failover`, make sure that {from} is off. \
-         A host that is only cut off keeps running its containers."
-    ));
-    plan.add_step(format!("If {from} returns, its data is kept as a diverged copy."));
-    plan
-}
-
-fn describe_transfer(transfer: &VolumeTransfer) -> ActionPlan {
-    let volumes = VolumeRef::join(&transfer.volumes);
-    let size = units::bytes(transfer.total_bytes);
-    let to = &transfer.to;
-    let mut plan = ActionPlan::default();
-
-    plan.add_step(match &transfer.backup {
-        Some(backup) => format!(
-            "{volumes} ({size}) on {to} returns to the backup of {}. \
-             Later writes are no longer in it.",
-            backup.taken_at
-        ),
-        None => format!(
-            "{volumes} ({size}) is copied from {} to {to}, with about {} of downtime at the end.",
-            transfer.from,
-            units::span(transfer.expected_downtime.to_std())
-        ),
-    });
-    for service in &transfer.services {
-        plan.add_step(format!("`{service}` is stopped, and started again on {to}."));
-    }
-    if let Some(warning) = &transfer.reason {
-        plan.add_step(format!("Note that {warning}."));
-    }
-    plan.add_step("The previous data stays for a week.");
-
-    // Without these, the cluster might choose a newer backup or another node than the page shows.
-    if let Some(backup) = &transfer.backup {
-        plan.fixed.push(("at", backup.taken_at.to_string()));
-    }
-    plan.fixed.push(("to", to.to_string()));
-
-    plan
 }

@@ -7,6 +7,7 @@ use jaco_client::{
 use maud::{Markup, html};
 
 use crate::{
+    actions::Action,
     html::{
         Tone, deployment_link,
         layout::{Page, Refresh},
@@ -30,7 +31,7 @@ pub(super) fn render_commits(
     html! {
         @if !rows.is_empty() {
             h2 { "Commits" }
-            (table(["Deployment", "State", "Runs", "Source", "Build"], rows, ""))
+            (table(["Deployment", "State", "Runs", "Source", "Actions"], rows, ""))
         }
     }
 }
@@ -69,8 +70,11 @@ fn list_stack(visit: &Visit, repo: &RepoStatus, stack: &StackStatus) -> [Markup;
         html! { @if let Some(commit) = &stack.active_commit { (render_commit(commit)) } },
         html! { (repo.name) (note(Some(source))) },
         html! {
-            @if let (Some(name), Some(_)) = (&stack.deployment, &stack.builder) {
-                a href=(link_to("build", name.as_str())) { "Build log" }
+            div.tools {
+                @if let (Some(name), Some(_)) = (&stack.deployment, &stack.builder) {
+                    a.button href=(link_to("build", name.as_str())) { "Build log" }
+                }
+                (Action::SyncRepo.button(visit, repo.name.as_str()))
             }
         },
     ]

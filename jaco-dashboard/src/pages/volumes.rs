@@ -9,6 +9,7 @@ use jaco_client::{
 };
 use maud::{Markup, html};
 
+use super::recovery::{render_drills, render_trash};
 use crate::{
     actions::Action,
     html::{
@@ -23,6 +24,8 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let volumes = visit.client.volume_details(false).await?;
     let exposure = if_supported(visit.client.exposure().await)?.unwrap_or_default();
     let mut transfers = if_supported(visit.client.transfers().await)?.unwrap_or_default();
+
+    let trash = if_supported(visit.client.trash().await)?.unwrap_or_default();
 
     // The updates of standing copies are routine, and the column of copies shows their results.
     transfers.retain(|transfer| transfer.kind != TransferKind::Copy);
@@ -40,10 +43,17 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let body = html! {
         section { (render_transfers(visit, "In progress", &open)) }
         (list)
+        section { (render_drills(visit, &exposure)) }
+        section { (render_trash(visit, &trash)) }
         section { (render_transfers(visit, "Recent transfers", &ended)) }
     };
 
-    let tools = html! { a.button href="./backups" { "All backups" } };
+    let tools = html! {
+        div.tools {
+            (Action::TestBackupTarget.button(visit, ""))
+            a.button href="./backups" { "All backups" }
+        }
+    };
     let refresh = if open.is_empty() { Refresh::Normal } else { Refresh::Fast };
     Ok(Page::new("Volumes", body).with_tools(tools).with_refresh(refresh))
 }
@@ -162,6 +172,7 @@ fn render_transfers(visit: &Visit, title: &str, transfers: &[VolumeTransfer]) ->
 }
 
 fn list_transfer(visit: &Visit, transfer: &VolumeTransfer) -> [Markup; 5] {
+    let kind = transfer.kind.as_str().replace('_', " ");
     let sent = transfer.sent_bytes;
     // The total is the size of the files, and an archive adds headers.
     let total = transfer.total_bytes.max(sent);
@@ -174,7 +185,7 @@ fn list_transfer(visit: &Visit, transfer: &VolumeTransfer) -> [Markup; 5] {
     };
 
     [
-        html! { (transfer.kind) " of " (VolumeRef::join(&transfer.volumes)) },
+        html! { (kind) " of " (VolumeRef::join(&transfer.volumes)) },
         badge(&transfer.phase),
         plain(&transfer.to),
         time(visit.now, transfer.started_at),
