@@ -178,7 +178,7 @@ static JACO: Schema<JacoDraft> = Schema {
         accepted(
             "safety_point",
             "`true` takes a safety point whenever an apply changes an image, and `false` never. \
-             Default: if it changes the image of a writer whose data has scheduled backups.",
+             Default: if it changes the image of a writer with scheduled backups or updates.",
             |j, n, r| j.updates.rules.safety_point = values::boolean(n, r),
         ),
         accepted(

@@ -26,14 +26,16 @@ pub(super) fn hint<'k>(
     what: &str,
     known: impl IntoIterator<Item = &'k str> + Clone,
 ) -> Option<String> {
+    const MAX_LISTED: usize = 14;
+
     if report.full() {
         return None;
     }
     if let Some(k) = nearest(word, known.clone()) {
         return Some(format!("did you mean `{k}`?"));
     }
-    let mut all: Vec<&str> = known.into_iter().take(13).collect();
-    if all.is_empty() || all.len() > 14 {
+    let mut all: Vec<&str> = known.into_iter().take(MAX_LISTED + 1).collect();
+    if all.is_empty() || all.len() > MAX_LISTED {
         return None;
     }
     all.sort_unstable();
