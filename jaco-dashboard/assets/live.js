@@ -104,14 +104,14 @@ async function update() {
   for (const part of ["link[rel=icon]", "#trouble", ".current"]) {
     morph(document.querySelector(part), page.querySelector(part));
   }
-  const count = page.getElementById("trouble").textContent;
+  const count = document.getElementById("trouble").textContent;
   document.title = `${count && `(${count}) `}${main.dataset.title} · JACO`;
   updatedAt = new Date();
   offline.textContent = "";
 }
 
 function showOffline() {
-  const time = updatedAt.toLocaleTimeString();
+  const time = updatedAt.toLocaleTimeString("en-GB");
   offline.textContent = `No connection to the cluster. This page is from ${time}.`;
   document.title = `(offline) ${main.dataset.title} · JACO`;
 }

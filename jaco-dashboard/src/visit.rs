@@ -78,7 +78,9 @@ impl ServiceSelection {
 
 /// Returns an error of the dashboard itself.
 pub(crate) fn refuse(code: ErrorCode, message: impl Into<String>) -> Error {
-    ApiError::new(code, message).with("hint", "go back, and check the page again").into()
+    // The usual hint of a code is for the command line.
+    let hint = if code == ErrorCode::Conflict { "go back, and check the page again" } else { "" };
+    ApiError::new(code, message).with("hint", hint).into()
 }
 
 /// Returns the relative URL of a page.
@@ -200,8 +202,8 @@ impl Visit {
 
     /// Does the same for another page.
     pub(crate) fn link_other(&self, page: &str, key: &str, value: &str) -> String {
-        // `after` belongs to one update of a log, and `form_key` is a secret.
-        let omitted = [key, "after", "form_key"];
+        // `after` belongs to one update of a log, `done` to one action, and `form_key` is a secret.
+        let omitted = [key, "after", "done", "form_key"];
 
         let mut fields = Vec::new();
         for (key, value) in &self.fields.0 {

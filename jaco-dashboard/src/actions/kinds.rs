@@ -6,7 +6,7 @@ use jaco_client::{
 };
 
 use super::deployment_part;
-use crate::visit::{Visit, link, link_to, refuse};
+use crate::visit::{Visit, link_to, refuse};
 
 /// What the field `name` of an action names.
 #[derive(Clone, Copy, PartialEq)]
@@ -119,12 +119,21 @@ impl Action {
 
     /// Returns the page that shows its progress.
     pub(super) fn link_progress(self, visit: &Visit, name: &str) -> String {
-        match self {
-            Self::DeletePreview => "./".to_owned(),
-            Self::TestTarget | Self::TestBackupTarget => {
-                link(self.page(), &[("name", name), ("passed", "on")])
-            }
-            _ => self.link_origin(visit, name),
-        }
+        let page = if self == Self::DeletePreview {
+            "./".to_owned()
+        } else {
+            self.link_origin(visit, name)
+        };
+        let separator = if page.contains('?') { '&' } else { '?' };
+        format!("{page}{separator}done={}", self.page())
+    }
+
+    /// Confirms the action that has led to a page. Its effect may take a while to show.
+    pub(crate) fn acknowledge(visit: &Visit) -> Option<String> {
+        let action = Self::ALL.iter().find(|action| action.page() == visit.fields.text("done"))?;
+        Some(match action.subject() {
+            ActionSubject::Target => "The test has passed.".to_owned(),
+            _ => format!("{}: the cluster has accepted your request.", action.label()),
+        })
     }
 }

@@ -139,9 +139,6 @@ pub(crate) async fn preview(visit: &Visit) -> Result<Page, Error> {
         if plan.obstacle.is_some() { "This is not possible now" } else { "What will happen" };
 
     let body = html! {
-        @if !visit.fields.text("passed").is_empty() {
-            p.card.well.good.confirm role="status" { "The test has passed." }
-        }
         form.card.stack.confirm method="post" {
             h2 { (heading) }
             @if let Some(error) = &plan.obstacle { (render_error(error)) }

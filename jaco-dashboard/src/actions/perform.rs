@@ -1,8 +1,8 @@
 //! Carries out a confirmed action.
 
 use jaco_client::{
-    DataRollbackOptions, DeploymentRestoreOptions, Error, ErrorCode, PromoteOptions, SyncOptions,
-    TaskOptions, UndeleteOptions, UpdateOptions, VolumeBackupOptions,
+    DataRollbackOptions, DeploymentRestoreOptions, Error, ErrorCode, PromoteOptions, StartedUpdate,
+    SyncOptions, TaskOptions, UndeleteOptions, UpdateOptions, VolumeBackupOptions,
     model::{Availability, CopyId, ServiceName},
 };
 
@@ -44,12 +44,8 @@ async fn call_cluster(action: Action, visit: &Visit, name: &str) -> Result<(), E
         }
         Action::Update => {
             let target = read_unchanged_target(visit, name).await?;
-            client
-                .update_images(
-                    &target.deployment,
-                    &UpdateOptions::new().with_service(target.service),
-                )
-                .await?;
+            let options = UpdateOptions::new().with_service(target.service);
+            require_update(&client.update_images(&target.deployment, &options).await?)?;
         }
         Action::RollBackWithData => {
             let target = read_unchanged_target(visit, name).await?;
@@ -134,6 +130,16 @@ async fn read_unchanged_target(visit: &Visit, name: &str) -> Result<ServiceSelec
     }
 
     Ok(target)
+}
+
+/// Fails if the registry has failed or changed its mind since the dry run, which does not ask it.
+fn require_update(started: &StartedUpdate) -> Result<(), Error> {
+    if started.revision.is_some() {
+        return Ok(());
+    }
+    let reason = started.unchanged.iter().find_map(|image| image.reason.as_deref());
+    let message = format!("nothing was updated: {}", reason.unwrap_or("there is no newer image"));
+    Err(refuse(ErrorCode::Conflict, message))
 }
 
 fn require_service(target: &ServiceSelection) -> Result<ServiceName, Error> {

@@ -102,7 +102,7 @@ async fn describe(action: Action, visit: &Visit, name: &str) -> Result<ActionPla
                 .with_step(format!("{name} gets a test message.")))
         }
         Action::TestBackupTarget => Ok(ActionPlan::new(OperatorAction::TestBackupTarget)
-            .with_step("Every node tries the targets of backups. No backup changes.")),
+            .with_step("Every node that is up tries the targets of backups.")),
         Action::Drain => Box::pin(drains::plan_drain(visit, &name.parse()?)).await,
         Action::DrainWithData => Box::pin(drains::plan_evacuation(visit, &name.parse()?)).await,
         Action::Uncordon => Ok(drains::plan_uncordon(name.parse()?)),

@@ -8,7 +8,7 @@ use jaco_client::{
 use maud::{DOCTYPE, Markup, html};
 
 use super::{Tone, note, problems::count_trouble, prose, time};
-use crate::visit::Visit;
+use crate::{actions::Action, visit::Visit};
 
 /// The pages in the navigation, with their labels.
 const SECTIONS: [(&str, &str); 7] = [
@@ -102,6 +102,9 @@ pub(crate) fn render_page(visit: &Visit, page: Page) -> Markup {
         {
             (render_missing_leader(visit))
             div.heading { h1 { (page.title) } (page.tools) }
+            @if let Some(text) = Action::acknowledge(visit) {
+                p.card.well.busy role="status" { (text) }
+            }
             (page.body)
         }
     };
@@ -188,7 +191,7 @@ pub(crate) fn render_error(error: &Error) -> Markup {
         div.card.problem.bad role="alert" {
             p { (prose(&message)) }
             ul { @for (replica, reason) in details { li { (replica) ": " (prose(reason)) } } }
-            (note(hint))
+            (note(hint.filter(|hint| !hint.is_empty())))
         }
     }
 }

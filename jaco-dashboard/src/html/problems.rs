@@ -17,8 +17,13 @@ pub(crate) fn render_problems(visit: &Visit, all: &[&ClusterProblem]) -> Markup 
     let wants_all = visit.fields.text("problems") == "all";
     let limit = if wants_all { all.len() } else { MAX_SHOWN_PROBLEMS };
 
+    let title = match all.iter().filter(|problem| problem.recovered_at.is_none()).count() {
+        0 => "Just recovered".to_owned(),
+        open => units::count(open, "problem"),
+    };
+
     html! {
-        @if !all.is_empty() { h2 { (units::count(all.len(), "problem")) } }
+        @if !all.is_empty() { h2 { (title) } }
         @for problem in all.iter().take(limit) { (render_problem(visit, problem)) }
         @if all.len() > limit {
             p { a.button href=(visit.link_with("problems", "all")) { "Show all problems" } }

@@ -31,9 +31,13 @@ pub(crate) async fn read_updates(
 
 /// Counts the newer images of a deployment, if it has any.
 pub(super) fn render_badge(all: &[DeploymentUpdates], name: &DeploymentName) -> Markup {
-    let own = all.iter().filter(|updates| updates.deployment == *name);
-    let count = own.flat_map(DeploymentUpdates::list_outdated).count();
-    html! { @if count > 0 { " " (Tone::Idle.badge(&units::count(count, "update"))) } }
+    let Some(own) = all.iter().find(|updates| updates.deployment == *name) else { return html! {} };
+    let count = own.list_outdated().count();
+    let has_failed = own.images.iter().any(|image| image.state == ImageUpdateState::Error);
+    html! {
+        @if count > 0 { " " (Tone::Idle.badge(&units::count(count, "update"))) }
+        @if has_failed { " " (Tone::Idle.badge("updates unknown")) }
+    }
 }
 
 pub(super) fn render_images(visit: &Visit, updates: &DeploymentUpdates) -> Markup {
