@@ -1,11 +1,21 @@
 //! Requests every URL of the dashboard with every role, without a session, and from other sites.
 
+mod terminal;
+
 use http::{Request, Response};
 use jaco_dashboard::Dashboard;
 
 use super::*;
 
-const PAGES: [&str; 12] = [
+const PAGES: [&str; 20] = [
+    "pulse",
+    "incidents",
+    "incident?name=service/blog/web",
+    "search",
+    "nodes?name=a",
+    "manifest?name=shop",
+    "logs?name=shop&at=1",
+    "download?name=shop&search=absent",
     "",
     "logs",
     "nodes",
@@ -19,7 +29,12 @@ const PAGES: [&str; 12] = [
     "logs?name=shop.db.1",
     "timeline?name=shop",
 ];
-const ACTIONS: [&str; 9] = [
+const ACTIONS: [&str; 15] = [
+    "maintenance?name=shop",
+    "end-maintenance?name=shop",
+    "start?name=shop",
+    "update?name=shop",
+    "rollback-with-data?name=shop",
     "backup?name=shop/data",
     "move?name=shop/data",
     "restore?name=shop/data",
@@ -27,8 +42,25 @@ const ACTIONS: [&str; 9] = [
     "run?name=shop/db",
     "scale?name=shop/db&replicas=1",
     "rollback?name=shop&to=1",
+    "drain-with-data?name=a",
     "drain?name=a",
     "uncordon?name=a",
+];
+/// Actions whose subjects this cluster lacks or that would end the test, each with the identities
+/// that may try them.
+const OTHER_ACTIONS: [(&str, &str); 12] = [
+    ("promote?name=shop/data", "deployer owner"),
+    ("restore-lost?name=shop", "deployer owner"),
+    ("undelete?name=shop/data&copy=0", "deployer owner"),
+    ("extend-preview?name=shop&for=1d", "deployer owner"),
+    ("delete-preview?name=shop", "deployer owner"),
+    ("sync?name=apps", "blogger deployer owner"),
+    ("silence?name=service/blog/web&for=1h", "blogger deployer owner"),
+    ("unsilence?name=service/blog/web", "blogger deployer owner"),
+    ("drill?name=shop", "owner"),
+    ("test-target?name=ops", "owner"),
+    ("test-backups", "owner"),
+    ("stop?name=shop", "deployer owner"),
 ];
 const HOSTILE: &str = "\"><xss>\u{1b}[31m\u{1b}]0;\u{7}\u{202e}";
 
@@ -124,9 +156,10 @@ async fn start_shop() -> (TestNode, Visitor) {
     wait_for_problems(&client, |all| !all.is_empty()).await;
     (
         host,
-        Visitor::new(Dashboard::with_login(Vec::new(), move |token, address| {
-            web.connect(token, address)
-        })),
+        Visitor::new(
+            Dashboard::with_login(Vec::new(), move |token, address| web.connect(token, address))
+                .with_terminal(true),
+        ),
     )
 }
 
@@ -136,8 +169,8 @@ async fn every_url_has_the_permissions_of_the_token() {
     for (identity, role, limit, allowed) in [
         ("viewer", Role::Viewer, &[][..], 0),
         ("blogger", Role::Deployer, &["blog"], 0),
-        ("deployer", Role::Deployer, &[], 7),
-        ("owner", Role::Admin, &[], 9),
+        ("deployer", Role::Deployer, &[], 12),
+        ("owner", Role::Admin, &[], 15),
     ] {
         let visitor = stranger.sign_in(&issue_token(&host, identity, role, limit).await).await;
         for url in PAGES {
@@ -177,7 +210,12 @@ async fn strangers_other_sites_and_outdated_forms_change_nothing() {
     let (host, stranger) = start_shop().await;
     let admin = stranger.sign_in(&issue_token(&host, "owner", Role::Admin, &[]).await).await;
     let with_form = |form: &str| Visitor { form: form.to_owned(), ..admin.clone() };
-    for url in PAGES.into_iter().chain(ACTIONS).chain(["sign-out"]) {
+    for url in PAGES
+        .into_iter()
+        .chain(ACTIONS)
+        .chain(OTHER_ACTIONS.map(|(url, _)| url))
+        .chain(["sign-out"])
+    {
         for method in ["GET", "POST"] {
             for (header, status) in [
                 (("cookie", ""), 401),
@@ -196,7 +234,7 @@ async fn strangers_other_sites_and_outdated_forms_change_nothing() {
         }
         assert_eq!(admin.send("POST", url, &[("origin", "")]).await.status(), 403);
         assert_eq!(with_form("revision=2").status("POST", url).await, 403);
-        for key in ["name", "search", "period", "after", "to", "at", "revision"] {
+        for key in ["name", "search", "period", "after", "to", "at", "revision", "q", "incident"] {
             assert!(
                 admin
                     .status(
@@ -218,6 +256,7 @@ async fn strangers_other_sites_and_outdated_forms_change_nothing() {
         409
     );
     assert!(admin.send("GET", "revisions?name=shop", &[]).await.body().contains("PASSWORD"));
+    assert!(!admin.send("GET", "manifest?name=shop", &[]).await.body().contains("xss"));
     assert_eq!(host.client().history(&"shop".parse().unwrap()).await.unwrap().len(), 2);
     assert_eq!(
         [
@@ -238,4 +277,31 @@ async fn strangers_other_sites_and_outdated_forms_change_nothing() {
         ],
         [401, 303, 401]
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_other_actions_are_refused_exactly_to_those_without_their_button() {
+    let (host, stranger) = start_shop().await;
+    for (identity, role, limit) in [
+        ("viewer", Role::Viewer, &[][..]),
+        ("blogger", Role::Deployer, &["blog"]),
+        ("deployer", Role::Deployer, &[]),
+        ("owner", Role::Admin, &[]),
+    ] {
+        let visitor = stranger.sign_in(&issue_token(&host, identity, role, limit).await).await;
+        for (url, allowed) in OTHER_ACTIONS {
+            for method in ["GET", "POST"] {
+                let response = visitor.send(method, url, &[]).await;
+                // The cluster hides what belongs to others.
+                let is_hidden =
+                    identity == "blogger" && url.contains("shop") && response.status() == 404;
+                assert_eq!(
+                    response.status() != 403 && !is_hidden,
+                    allowed.contains(identity),
+                    "{identity} {method} {url} {}",
+                    response.body()
+                );
+            }
+        }
+    }
 }

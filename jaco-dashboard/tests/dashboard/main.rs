@@ -3,6 +3,8 @@
 //! The tests of permissions need real nodes, and are in `jaco-engine/tests/nodes/monitoring`.
 #![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
+mod pages;
+
 use std::{
     io,
     sync::{Arc, Mutex},
@@ -113,7 +115,8 @@ async fn a_problem_offers_a_button_for_each_remedy() {
         (Action::Promote { volume: "shop/data".into() }, "./promote?name=shop%2Fdata"),
         (Action::EndMaintenance { deployment: deployment() }, "./end-maintenance?name=shop"),
         (Action::InspectNode { node: "a".parse().unwrap() }, "./nodes?name=a"),
-        (Action::TestBackupTarget, r#"remedy"><code class="command">jaco backup --test-target"#),
+        (Action::TestBackupTarget, "./test-backups?"),
+        (Action::ShowCluster, r#"remedy"><code class="command">jaco cluster status"#),
     ] {
         let remedies = vec![Remedy::from(action).into()];
         let problem = pb::ClusterProblem { remedies, ..Default::default() };
@@ -202,7 +205,7 @@ async fn a_cause_has_relative_times_and_no_markup_from_a_container() {
 
     for (cause, output, shown) in [
         ("none since 2020-01-01T00:00:00Z; see `this`", None, " ago</time>; see <code>this"),
-        ("exited: no `config`", Some("no `config`"), "<dd>exited: no `config`</dd>"),
+        ("exited: no `config`", Some("no `config`"), "<p>exited: no `config`</p>"),
     ] {
         let last_output = Vec::from_iter(output.map(str::to_owned));
         let problem = pb::ClusterProblem { cause: cause.into(), last_output, ..Default::default() };
