@@ -116,6 +116,7 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     data::a_repository_is_read_with_a_deploy_key,
     monitoring::twelve_incidents_are_reported_once_and_their_remedies_work,
     monitoring::ordinary_work_sends_no_alarm,
+    monitoring::an_incident_and_everyday_work_need_only_a_browser,
     monitoring::a_team_hears_of_its_port_and_of_a_lost_quorum,
     monitoring::a_release_that_answers_errors_is_rolled_back,
     data::the_example_stack_is_updated_under_load_without_a_failed_request,

@@ -3,15 +3,15 @@
 use std::{env, fs, path::Path};
 
 use jaco_e2e::{Fleet, Outcome};
-use jaco_harness::{Process, Timeout, until};
+use jaco_harness::{Browser, Process, Timeout, until};
 use serde_json::json;
 
-use super::{REPOSITORY, WEB, browser::Browser, deploy, lacks, start_traffic};
+use super::{REPOSITORY, WEB, browser::inspect, deploy, lacks, start_traffic};
 use crate::{fleet::own_certificates::made, restores::text};
 
-struct Tour<'a> {
-    fleet: &'a Fleet,
-    browser: Browser<'a>,
+pub(super) struct Tour<'a> {
+    pub(super) fleet: &'a Fleet,
+    pub(super) browser: Browser<'a>,
     findings: Vec<String>,
 }
 
@@ -20,7 +20,7 @@ pub(crate) fn a_browser_visits_every_page_and_performs_every_action(fleet: &mut 
         return Ok(());
     }
     fleet.form_with("dashboard_addr: 127.0.0.1:7443\ndashboard_domain: jaco.corp.test\n")?;
-    let mut tour = Tour { fleet, browser: Browser::start(fleet)?, findings: Vec::new() };
+    let mut tour = Tour::start(fleet)?;
     let log = fleet.scratch()?.join("link");
     let server = Process::start(
         &mut fleet
@@ -50,7 +50,7 @@ pub(crate) fn a_browser_visits_every_page_and_performs_every_action(fleet: &mut 
         "axe-core",
         if env::var_os("JACO_AXE").is_some() { "ran" } else { "skipped: JACO_AXE is not set" },
     );
-    assert!(tour.findings.is_empty(), "{}", tour.findings.join("\n"));
+    tour.finish();
     Ok(())
 }
 
@@ -77,14 +77,36 @@ fn check_imported_certificate(fleet: &Fleet) -> Outcome {
     Ok(())
 }
 
-impl Tour<'_> {
-    fn look(&mut self, name: &str, expected: &str) -> Outcome {
-        self.browser.wait_for(expected)?;
-        self.browser.inspect(name).map(|findings| self.findings.extend(findings))
+impl<'a> Tour<'a> {
+    pub(super) fn start(fleet: &'a Fleet) -> Outcome<Self> {
+        let browser = Browser::start(fleet.cluster().rig().host(0), &fleet.scratch()?)?;
+        Ok(Self { fleet, browser, findings: Vec::new() })
     }
 
-    fn visit(&mut self, name: &str, url: &str, expected: &str) -> Outcome {
-        self.browser.open(url).and_then(|()| self.look(name, expected))
+    pub(super) fn finish(self) {
+        assert!(self.findings.is_empty(), "{}", self.findings.join("\n"));
+    }
+
+    /// Presses the button of an action, reads its plan, confirms it, and waits for its result.
+    pub(super) fn act(&mut self, button: &str, plan: &str, result: &str) -> Outcome {
+        self.browser.enter(&format!("a[aria-label^='{button}']"), "")?;
+        self.look(&format!("do-{}", button.to_lowercase().replace([' ', '/'], "-")), plan)?;
+        if button.starts_with("Scale") {
+            self.browser.enter("[name=replicas]", "4")?;
+        } else {
+            self.browser.enter(".primary", "")?;
+        }
+        Ok(self.browser.wait_for(result)?)
+    }
+
+    pub(super) fn look(&mut self, name: &str, expected: &str) -> Outcome {
+        self.browser.wait_for(expected)?;
+        inspect(&self.browser, name).map(|findings| self.findings.extend(findings))
+    }
+
+    pub(super) fn visit(&mut self, name: &str, url: &str, expected: &str) -> Outcome {
+        self.browser.open(url)?;
+        self.look(name, expected)
     }
 
     fn deploy_and_update(&mut self) -> Outcome {
@@ -118,7 +140,7 @@ impl Tour<'_> {
         shop.edit("compose.yml", "THEME: light", "THEME: dark")?;
         self.fleet.cli(0).run(&["apply", &shop.manifest()])?;
         self.look("rollout", "New: revision 2 web.")?;
-        self.browser.wait_for("shop active revision 2")
+        Ok(self.browser.wait_for("shop active revision 2")?)
     }
 
     fn perform_actions(&mut self) -> Outcome {
@@ -143,14 +165,7 @@ impl Tour<'_> {
             ("nodes", &uncordon, "takes new replicas", &format!("{home} ready")),
         ] {
             self.browser.open(page)?;
-            self.browser.enter(&format!("a[aria-label^='{button}']"), "")?;
-            self.look(&button.split(' ').next().unwrap_or_default().to_lowercase(), plan)?;
-            if button.starts_with("Scale") {
-                self.browser.enter("[name=replicas]", "4")?
-            } else {
-                self.browser.enter(".primary", "")?
-            }
-            self.browser.wait_for(result)?;
+            self.act(button, plan, result)?;
         }
         Ok(())
     }
@@ -164,7 +179,9 @@ impl Tour<'_> {
             ("routes", "routes", "shop.example.com serving"),
             ("timeline", "timeline?name=shop", "shop restart"),
             ("missing", "deployment?name=absent", "Not found"),
-            ("nodes", "nodes?period=5m", "shop.db.1"),
+            ("nodes", "nodes", "node3 ready"),
+            ("node", "nodes?name=node1", "blog.web.1"),
+            ("manifest", "manifest?name=shop", "busybox:rig"),
             ("deployment", "deployment?name=shop&period=5m", "MiB of 256 MiB"),
             ("overview", "./?period=5m", "All is well"),
             ("logs", "logs?name=shop", "response:200"),
@@ -182,9 +199,19 @@ impl Tour<'_> {
             "echo sent later >/proc/1/fd/1",
         ])?;
         self.look("search", "sent later")?;
+        self.browser.enter("#find", "WIKI")?;
+        self.look("find", "wiki.example.com site")?;
+
+        // The left arrow shows one cursor in all graphs, and Enter opens the logs of its time.
+        self.browser.open("deployment?name=shop")?;
+        self.browser.press(".plot", "\u{e012}\u{e012}")?;
+        self.browser.wait_for_element("article .cursor.shown")?;
+        self.browser.press(".plot", "\u{e007}")?;
+        self.browser.wait_for_element("#log .moment")?;
+        self.look("moment", "Later")?;
         // The first replicas were replaced long ago.
         self.browser.open("logs?name=shop.web.1")?;
-        self.browser.wait_for("web.1 [")
+        Ok(self.browser.wait_for("web.1 [")?)
     }
 
     fn break_cluster(&mut self) -> Outcome {
@@ -192,21 +219,26 @@ impl Tour<'_> {
         self.fleet.engine(0).docker(&["exec", "jaco.blog.web.1", "sh", "-c", ">/broken"])?;
         self.fleet.engine(0).docker(&["kill", "jaco.blog.web.1"])?;
         self.browser.wait_for("blog/web keeps crashing")?;
-        until(Timeout::LONG, "a graph of errors", || {
-            self.browser
-                .evaluate("document.querySelector('td svg.bad').id")
-                .map_err(|error| error.to_string())
-        })?;
-        self.look("crash", "Loading /etc/blog/config.toml")?;
+        self.browser.wait_for_element(".strip .bad")?;
+        self.look("crash", "blog.example.com down")?;
+        self.browser.enter(".verdict", "")?;
+        self.browser.wait_for_element(".chart.bad")?;
+        self.look("incident-crash", "Loading /etc/blog/config.toml")?;
         if env::var_os("JACO_WRITE_DOCS").is_some() {
-            self.browser.photograph(Path::new(REPOSITORY).join("docs/dashboard.png"))?;
+            self.browser.set_screen(1280, 960, "light")?;
+            self.browser.photograph(&Path::new(REPOSITORY).join("docs/dashboard.png"))?;
         }
+        self.browser.open("./")?;
         let cluster = self.fleet.cluster();
         let home = text(&self.fleet.cli(0).json(&["volume", "list"])?[0], "node");
         let host = cluster.rig().host(cluster.place(&home).ok_or("no such node")?);
         host.cut()?;
         self.look("broken", "shop/db waits for its node")?;
         self.visit("broken-deployment", "deployment?name=shop&period=5m", "· lost")?;
+        for page in ["nodes", "volumes", "routes", "timeline", "incidents", "logs"] {
+            self.visit(&format!("broken-{page}"), page, "Sign out")?;
+            self.browser.wait_for_element("link[href='/icon-critical.svg']")?;
+        }
         for command in [
             &["problems"][..],
             &["explain", "shop/db"],
@@ -232,6 +264,8 @@ impl Tour<'_> {
             &text(&cli.json(&["token", "issue", "--name", "ann", "--role", "deployer"])?, "token"),
         )?;
         browser.wait_for("ann · deployer")?;
+        browser.open("terminal?name=wiki.web.1")?;
+        browser.wait_for("terminals are off")?;
         browser.open("scale?name=wiki/web")?;
         browser.enter("[name=replicas]", "1")?;
         browser.wait_for("revision 2")?;

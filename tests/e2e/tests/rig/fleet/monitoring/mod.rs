@@ -4,6 +4,7 @@ mod alerts;
 mod browser;
 mod dashboard;
 mod incidents;
+mod on_call;
 mod releases;
 mod teams;
 mod webhook;
@@ -13,6 +14,7 @@ pub(crate) use dashboard::a_browser_visits_every_page_and_performs_every_action;
 pub(crate) use incidents::twelve_incidents_are_reported_once_and_their_remedies_work;
 use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::{Process, Stack};
+pub(crate) use on_call::an_incident_and_everyday_work_need_only_a_browser;
 pub(crate) use releases::{
     a_release_that_answers_errors_is_rolled_back, ordinary_work_sends_no_alarm,
 };

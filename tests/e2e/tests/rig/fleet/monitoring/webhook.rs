@@ -50,6 +50,14 @@ impl Webhook {
         messages.map(|own| format!("{} {}", text(&own, "type"), text(&own["data"], "id"))).collect()
     }
 
+    /// Waits for the message about a problem, and returns its link.
+    pub(super) fn wait_for_link(&self, id: &str) -> Outcome<String> {
+        self.wait_for("opened", id)?;
+        let log = fs::read_to_string(self.0.log())?;
+        let mut messages = log.lines().filter_map(|line| line.parse::<Value>().ok());
+        Ok(text(&messages.find(|own| own["data"]["id"] == id).unwrap_or_default(), "incident_url"))
+    }
+
     pub(super) fn wait_for(&self, kind: &str, id: &str) -> Outcome {
         let expected = format!("problem.{kind} {id}");
         Ok(until(MESSAGE_TIMEOUT, &expected, || {
