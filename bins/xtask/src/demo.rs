@@ -1,9 +1,12 @@
 //! Implements `demo`, which starts a cluster of three hosts with real engines.
 
+mod recording;
+mod showcase;
+
 use clap::Args;
 use jaco_harness::{
-    Authority, AuthorityOptions, Binaries, Cluster, NodeOptions, Process, Rig, RigOptions, Stack,
-    Timeout, https_get, until,
+    Authority, AuthorityOptions, Binaries, Cluster, NodeOptions, Rig, RigOptions, Stack, Timeout,
+    https_get, until,
 };
 
 use crate::{
@@ -32,6 +35,9 @@ pub(crate) struct Demo {
     /// Runs the demo unattended, checks the results and removes it.
     #[arg(long, conflicts_with = "down")]
     check: bool,
+    /// Runs the demo unattended, and records the animation of the README.
+    #[arg(long, conflicts_with_all = ["down", "check"])]
+    record: bool,
 }
 
 impl Demo {
@@ -44,6 +50,10 @@ impl Demo {
         }
         setup::install_for_tests()?;
         let (_, binaries) = build::binaries(BuildKind::Shipped)?;
+        if self.record {
+            setup::install_all(&recording::PROGRAMS)?;
+            return run_unattended(binaries, recording::record);
+        }
         if self.check {
             return check(binaries);
         }
@@ -51,19 +61,31 @@ impl Demo {
         run_demo(&mut cluster).inspect_err(|_| say::note(&cluster.report()))?;
         cluster.detach();
         print_next_steps(&cluster);
-        start_dashboard(&cluster)?.detach();
+        showcase::start_visitors(&cluster)?.detach();
+        let (mut dashboard, link) = showcase::start_dashboard(&cluster, &cluster.cli(0))?;
+        dashboard.detach();
+        say::step("Open the dashboard. The link works once; `jaco dashboard` prints another");
+        say::data(&format!("{link}\n"));
         Ok(())
     }
 }
 
 /// Runs the demo unattended on hosts of its own, checks the results and removes the hosts.
 pub(crate) fn check(binaries: Binaries) -> Result<()> {
+    run_unattended(binaries, |cluster| {
+        // It only has to start, and ends when it is dropped.
+        drop(showcase::start_dashboard(cluster, &cluster.cli(0))?);
+        delete_stacks(cluster)
+    })
+}
+
+fn run_unattended(binaries: Binaries, finish: fn(&Cluster) -> Result<()>) -> Result<()> {
     say::step(&format!("Starting {HOSTS} hosts, each with its own engine"));
     let name = Some("jdcheck".to_owned());
     let options = RigOptions { hosts: HOSTS, name, ..RigOptions::default() };
     let mut cluster = start_cluster(&options, binaries)?;
 
-    let checked = check_demo(&mut cluster);
+    let checked = run_demo(&mut cluster).and_then(|()| finish(&cluster));
     if checked.is_err() {
         say::note(&cluster.report());
     }
@@ -71,13 +93,6 @@ pub(crate) fn check(binaries: Binaries) -> Result<()> {
     checked?;
     say::note("demo: every check passed");
     Ok(())
-}
-
-fn check_demo(cluster: &mut Cluster) -> Result<()> {
-    run_demo(cluster)?;
-    // It only has to start, and ends when it is dropped.
-    drop(start_dashboard(cluster)?);
-    delete_stacks(cluster)
 }
 
 /// Creates a cluster, deploys two examples, and disconnects a host from one of them.
@@ -88,7 +103,8 @@ fn run_demo(cluster: &mut Cluster) -> Result<()> {
     deploy_hello(cluster)?;
     show_https(cluster, authority.as_ref())?;
     show_nodes(cluster)?;
-    lose_host(cluster)
+    lose_host(cluster)?;
+    showcase::deploy(cluster)
 }
 
 /// Starts a certificate authority for the nodes. Returns `None` if its programs are not installed.
@@ -277,10 +293,10 @@ fn lose_host(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Deletes both examples and checks that nothing is left on any host.
+/// Deletes the examples and checks that nothing is left on any host.
 fn delete_stacks(cluster: &Cluster) -> Result<()> {
-    say::step("Deleting both stacks");
-    for stack in ["shop", "hello"] {
+    say::step("Deleting the stacks");
+    for stack in ["shop", "hello", "blog"] {
         say::data(
             &cluster.cli(0).run(&["delete", stack, "--volumes", "--purge", "--wait"])?.stdout,
         );
@@ -308,35 +324,4 @@ fn print_next_steps(cluster: &Cluster) {
         sockets = sockets.collect::<String>(),
         bin = build::shelf().display(),
     ));
-}
-
-/// Serves the dashboard and visits the shop for as long as the hosts exist, and prints the link.
-fn start_dashboard(cluster: &Cluster) -> Result<Process> {
-    let jaco = cluster.cli(0).command(&["dashboard", "--no-open"]);
-    let directory = cluster.rig().directory();
-    let address = cluster.rig().host(0).address();
-    let visit = format!(
-        "busybox wget -q -Y off -O /dev/null --header 'Host: shop.localhost' http://{address}/"
-    );
-    // The arguments are the directory of the hosts and the command of the dashboard. The pause between visits changes every
-    // ten seconds, so that the charts have a shape.
-    let script = format!(
-        "\"$@\" & \
-         while sleep 0.$((1 + SECONDS / 10 % 9)) && [ -d \"$0\" ]; do \
-         timeout 2 {visit} 2>/dev/null; \
-         done; \
-         kill $!"
-    );
-    let mut bash = std::process::Command::new("bash");
-    bash.args(["-c", &script]).arg(&directory).arg(jaco.get_program()).args(jaco.get_args());
-    let process = Process::start(&mut bash, &directory.join("dashboard.log"))?;
-
-    let link = until(Timeout::NORMAL, "the dashboard", || {
-        let printed = process.tail(9);
-        let link = printed.lines().find(|line| line.starts_with("http://"));
-        link.map(str::to_owned).ok_or(printed)
-    })?;
-    say::step("Open the dashboard. The link works once; `jaco dashboard` prints another");
-    say::data(&format!("{link}\n"));
-    Ok(process)
 }
