@@ -316,7 +316,7 @@ pub(crate) fn note_missing_nodes(history: &UsageHistory) -> Markup {
     }
 
     let nodes = history.missing_nodes.join(", ");
-    super::note(Some(format!("The graphs lack the share of {nodes}.")))
+    super::note(Some(format!("These figures exclude {nodes}, which did not respond.")))
 }
 
 fn format_number(value: f32) -> String {

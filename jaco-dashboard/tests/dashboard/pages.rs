@@ -76,6 +76,18 @@ async fn each_domain_has_its_own_errors_and_remembers_an_outage_without_visitors
 }
 
 #[tokio::test]
+async fn a_site_is_not_called_unvisited_while_a_node_is_missing() {
+    let (fake, browser) = open_shop().await;
+    assert_shows(&browser.read("").await, &["<b>0/s</b>"]);
+
+    fake.edit_monitoring(|tables| tables.history.missing_nodes = vec!["b".into()]);
+    let page = Browser::new(&fake).sign_in().await.read("").await;
+
+    assert_shows(&page, &["These figures exclude b,"]);
+    assert!(!page.contains("<b>0/s</b>"), "{page}");
+}
+
+#[tokio::test]
 async fn a_link_finds_its_own_incident_among_those_of_a_subject() {
     let (fake, browser) = open_shop().await;
     let [first, second] = [5, 2].map(|hours| now() - hours * HOUR_MS);

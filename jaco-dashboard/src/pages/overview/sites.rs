@@ -10,7 +10,10 @@ use maud::{Markup, html};
 
 use super::Overview;
 use crate::{
-    html::{Tone, charts::Measure},
+    html::{
+        Tone,
+        charts::{Measure, note_missing_nodes},
+    },
     pages::routes::RouteState,
     visit::{Visit, link_to},
 };
@@ -67,6 +70,7 @@ impl Overview<'_> {
             @if !sites.is_empty() {
                 div.heading {
                     h2 { "Sites" }
+                    (note_missing_nodes(&self.last_minute))
                     @if sites.len() > limit {
                         a.button href=(self.visit.link_with("sites", "all")) {
                             "Show all " (sites.len())
@@ -82,6 +86,8 @@ impl Overview<'_> {
         let worst = &site.0[0];
         let (tone, label) = worst.state.rate();
         let recent = site.add_up(&self.last_minute).mean();
+        // A lost node may have had all the visitors, so no requests on the others prove nothing.
+        let is_known = recent.requests > 0.0 || self.last_minute.missing_nodes.is_empty();
         let day = site.add_up(&self.last_day);
         let incidents = site.list_incidents(self.visit);
 
@@ -95,7 +101,8 @@ impl Overview<'_> {
                         (Measure::Latency, "response"),
                         (Measure::Requests, "requests"),
                     ] {
-                        @let value = measure.read(&recent).map(|own| measure.format(own));
+                        @let value = measure.read(&recent).filter(|_| is_known);
+                        @let value = value.map(|own| measure.format(own));
                         p { b { (value.as_deref().unwrap_or("–")) } small { (label) } }
                     }
                 }
