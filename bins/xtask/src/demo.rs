@@ -5,8 +5,8 @@ mod showcase;
 
 use clap::Args;
 use jaco_harness::{
-    Authority, AuthorityOptions, Binaries, Cluster, NodeOptions, Rig, RigOptions, Stack, Timeout,
-    https_get, until,
+    Authority, AuthorityOptions, Binaries, Cluster, Engine, NodeOptions, Rig, RigOptions, Stack,
+    Timeout, https_get, until,
 };
 
 use crate::{
@@ -304,11 +304,26 @@ fn delete_stacks(cluster: &Cluster) -> Result<()> {
     for host in cluster.rig().hosts() {
         let engine = host.engine();
         until(Timeout::NORMAL, "nothing to be left", || {
-            let left = engine.everything().map_err(|error| error.to_string())?;
+            let left = list_leftovers(engine).map_err(|error| error.to_string())?;
             if left.is_empty() { Ok(()) } else { Err(left.join(", ")) }
         })?;
     }
     Ok(())
+}
+
+/// Lists what an engine still has. A node keeps its volume for copies, but no data in it.
+fn list_leftovers(engine: &Engine) -> Result<Vec<String>> {
+    let mut left = Vec::new();
+    for name in engine.everything()? {
+        if name.starts_with("jaco-copies_") {
+            let path = engine.docker(&["volume", "inspect", "-f", "{{.Mountpoint}}", &name])?;
+            let files = jaco_harness::run("find", &[path.trim(), "-mindepth", "2", "-type", "f"])?;
+            left.extend(files.lines().map(str::to_owned));
+        } else {
+            left.push(name);
+        }
+    }
+    Ok(left)
 }
 
 fn print_next_steps(cluster: &Cluster) {
