@@ -32,7 +32,7 @@ pub(super) fn record(cluster: &Cluster) -> Result<()> {
     let (_dashboard, link) = start_dashboard(cluster, &cli)?;
     let directory = rig.directory();
     let browser = Browser::start(rig.host(2), &directory)?;
-    browser.set_screen(1120, 740, "dark")?;
+    browser.set_screen(1120, 700, "dark")?;
     browser.open(&link)?;
     browser.wait_for("All is well")?;
     browser.wait_for_element("main:not(:has(.problem)) .site small span + span")?;

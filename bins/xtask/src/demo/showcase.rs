@@ -40,19 +40,20 @@ pub(super) fn deploy(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Visits the sites through the floating address, for as long as the hosts exist.
+/// Visits the sites through the floating address and each host, for as long as the hosts exist.
 pub(super) fn start_visitors(cluster: &Cluster) -> Result<Process> {
-    let address = choose_floating_address(cluster);
+    let hosts = cluster.rig().hosts().iter().map(|host| host.address().to_string());
+    let addresses = hosts.chain([choose_floating_address(cluster).to_string()]);
     // The pause changes every ten seconds, so that the graphs have a shape.
-    let script = format!(
-        "while sleep 0.$((3 + SECONDS / 10 % 7)) && [ -d \"$0\" ]; do \
-         curl -skm 2 --noproxy '*' --connect-to ::{address}: 'http://shop.localhost/#[1-5]' \
+    let script = "while sleep 0.$((3 + SECONDS / 10 % 7)) && [ -d \"$0\" ]; do for address; do \
+         curl -skm 2 --fail-early --connect-timeout 0.2 --noproxy '*' \
+         --connect-to ::$address: 'http://shop.localhost/#[1-5]' \
          'http://blog.localhost/#[1-3]' https://hello.example/ >/dev/null; \
-         done"
-    );
+         done; done";
     let directory = cluster.rig().directory();
     let mut bash = Command::new("bash");
-    Ok(Process::start(bash.args(["-c", &script]).arg(&directory), &directory.join("visitors.log"))?)
+    bash.args(["-c", script]).arg(&directory).args(addresses);
+    Ok(Process::start(&mut bash, &directory.join("visitors.log"))?)
 }
 
 /// Serves the dashboard for as long as the hosts exist, and returns its link.
