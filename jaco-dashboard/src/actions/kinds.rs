@@ -92,7 +92,7 @@ impl Action {
             // A limited token sees only the repositories of its deployments.
             ActionSubject::Repo => visit.who.as_ref().is_none_or(|who| who.role >= Role::Deployer),
             ActionSubject::Problem => {
-                // The deployments of a node's problem are only those of its effects.
+                // A node's problem names deployments only in its effects.
                 let problem = visit.list_problems().find(|own| own.id == name);
                 match problem.filter(|own| !matches!(own.about(), Some(ProblemSubject::Node(_)))) {
                     Some(own) if !own.deployments.is_empty() => {

@@ -25,7 +25,7 @@ pub struct TagReader {
 }
 
 impl TagReader {
-    /// Creates a reader. The arguments are those of [`check_login`](crate::check_login).
+    /// Creates a reader. It takes the same arguments as [`check_login`](crate::check_login).
     ///
     /// # Errors
     /// Fails if TLS cannot be configured.

@@ -178,7 +178,7 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
     }
 }
 
-/// Records every panic, because the runtime catches those of tasks, and the cluster may recover.
+/// Records every panic, because the runtime catches panics in tasks, and the cluster may recover.
 fn record_panics() {
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |details| {

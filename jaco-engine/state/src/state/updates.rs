@@ -105,7 +105,7 @@ pub struct CheckFailure {
     pub message: String,
 }
 
-/// The facts that distinguish the revision of an update from that of an apply.
+/// The facts that distinguish an update from an apply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RevisionUpdate {
     /// The revision whose manifest it continues.

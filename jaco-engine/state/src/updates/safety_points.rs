@@ -131,7 +131,7 @@ impl State {
         record.pending.is_some() || record.rollback.is_some()
     }
 
-    /// Returns whether a container of a service differs from that of the pending safety point.
+    /// Returns whether a service's container has changed since the pending safety point.
     pub(crate) fn needs_safety_point(
         &self,
         name: &DeploymentName,

@@ -1,4 +1,4 @@
-//! The rules for updates: those of `jaco.yaml`, and the cluster's defaults.
+//! The rules for updates: a deployment's own in `jaco.yaml`, and the cluster's defaults.
 
 use serde::{Deserialize, Serialize};
 

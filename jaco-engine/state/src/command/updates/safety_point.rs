@@ -222,7 +222,7 @@ fn complete_if_copied(tx: &mut Transaction<'_>, name: &DeploymentName) {
     expire_surplus(tx, name);
 }
 
-/// Lets the oldest implied safety points expire, except those of rollouts that have failed.
+/// Lets the oldest implied safety points expire, unless their rollouts have failed.
 fn expire_surplus(tx: &mut Transaction<'_>, name: &DeploymentName) {
     let state = tx.view().clone();
     let now = tx.at();
