@@ -42,6 +42,8 @@ services:
   db:
     <<: *quiet
     environment: {}
+    # Beside the old replica, the client would meet the starting one only by chance.
+    deploy: {update_config: {order: stop-first}}
     command: [sh, -c, "trap 'exit 0' TERM; sleep 5; echo db >/tmp/index.html; httpd -p 80 -h /tmp; sleep 86400 & wait $$!"]
   app:
     <<: *quiet
