@@ -24,7 +24,7 @@ const WEBHOOK_PORT: u16 = 9471;
 /// The time for a schedule to fire, or for a crash loop to develop.
 const SLOW_TIMEOUT: Timeout = Timeout(Duration::from_mins(5));
 /// Leaves data on which the previous version does not start either.
-const HARMFUL_ENTRYPOINT: &str = "ENTRYPOINT cd /var/lib/postgresql/data; rm -r base/*; \
+const HARMFUL_ENTRYPOINT: &str = "ENTRYPOINT cd /var/lib/postgresql/data; rm -rf base/*; \
     echo 16 >PG_VERSION; echo the upgrade has failed; exit 1";
 const CHECKSUM: &str = "select count(*), md5(string_agg(item, '' order by id)) from orders";
 
