@@ -271,6 +271,8 @@ pub(super) fn destroy_hosts(fleet: &mut Fleet, name: &str) -> Outcome {
             .docker(&["images", "--format={{.Repository}}:{{.Tag}}"])?
             .lines()
             .filter(|image| image.contains("orders") || image.contains("jaco"))
+            // Another scenario has pulled these by digest.
+            .filter(|image| !image.ends_with(":<none>"))
         {
             host.engine().docker(&["rmi", "-f", image])?;
         }
