@@ -16,8 +16,6 @@ use std::{
 
 use base64::{Engine as _, prelude::BASE64_URL_SAFE};
 use http::{Method, Request, header};
-use http_body_util::BodyExt as _;
-use hyper_util::rt::TokioIo;
 use indicatif::ProgressBar;
 use jaco_api::{
     model::{Digest, StoredImage, layers_in_config, parse_engine_digest},
@@ -26,15 +24,19 @@ use jaco_api::{
 use jaco_client::ImageLayers;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
-use tokio::{net::UnixStream, sync::Mutex, time::timeout};
+use tokio::{sync::Mutex, time::timeout};
 
-use super::registry::{Contents, LoopbackRegistry, REPOSITORY};
+use super::{
+    api::EngineApi,
+    registry::{Contents, LoopbackRegistry, REPOSITORY},
+    relay::EngineRelay,
+};
 
 /// The time in which the engine must reach the registry.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A reason to fall back to the archive.
-type Failure = Box<dyn Error + Send + Sync>;
+pub(super) type Failure = Box<dyn Error + Send + Sync>;
 
 /// Exports layers of one image. It keeps them for further attempts to send it.
 pub(crate) struct LayerExport {
@@ -71,31 +73,43 @@ impl LayerExport {
 
 /// A registry that the engine reaches.
 struct Session {
-    socket: String,
+    engine: EngineApi,
     registry: LoopbackRegistry,
+    relay: Option<EngineRelay>,
 }
 
 impl Session {
     async fn open(progress: ProgressBar) -> Result<Self, Failure> {
-        let host =
-            super::run(&["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"]).await?;
-        let socket =
-            str::from_utf8(&host)?.trim().strip_prefix("unix://").ok_or("the engine is remote")?;
-        let registry = LoopbackRegistry::start(progress).await?;
-        let session = Self { socket: socket.to_owned(), registry };
+        let engine = EngineApi::find().await?;
+        let registry = LoopbackRegistry::start(progress.clone()).await?;
+        let mut session = Self { engine, registry, relay: None };
 
-        // An engine in a virtual machine has its own loopback, where another program could take the
-        // image.
-        let credentials = session.registry.login.to_string();
-        timeout(LOGIN_TIMEOUT, session.call(Method::POST, "/auth", credentials)).await??;
-        if !session.registry.contents.lock_anyway().has_logged_in {
-            return Err("the engine has another loopback".into());
+        let may_share_loopback = cfg!(target_os = "linux") && session.engine.is_local();
+        if may_share_loopback && session.log_in().await.is_ok() {
+            return Ok(session);
         }
+
+        // The failed login may have shown the password to another program.
+        session.registry = LoopbackRegistry::start(progress).await?;
+        let relay = EngineRelay::start(session.registry.address).await?;
+        session.registry.login["serveraddress"] = json!(relay.address);
+        session.relay = Some(relay);
+        session.log_in().await?;
         Ok(session)
     }
 
+    /// Proves that the engine reaches this registry. Otherwise, another program could get the image.
+    async fn log_in(&mut self) -> Result<(), Failure> {
+        let credentials = self.registry.login.to_string();
+        timeout(LOGIN_TIMEOUT, self.call(Method::POST, "/auth", credentials)).await??;
+        if !self.registry.contents.lock_anyway().has_logged_in {
+            return Err("the engine has reached another registry".into());
+        }
+        Ok(())
+    }
+
     async fn export(
-        &self,
+        &mut self,
         image: &StoredImage,
         layers: &BTreeSet<Digest>,
     ) -> Result<ImageLayers, Failure> {
@@ -104,7 +118,8 @@ impl Session {
         }
 
         // The name of an image decides where the engine pushes it.
-        let name = format!("{}/{REPOSITORY}", self.registry.address);
+        let address = self.relay.as_ref().map_or(self.registry.address, |relay| relay.address);
+        let name = format!("{address}/{REPOSITORY}");
         let tag = format!("/images/{}/tag?repo={name}&tag=latest", image.id);
         self.call(Method::POST, &tag, String::new()).await?;
 
@@ -115,7 +130,7 @@ impl Session {
 
     /// Pushes an image until the layers have arrived, at most twice.
     async fn push(
-        &self,
+        &mut self,
         name: &str,
         image: &StoredImage,
         layers: &BTreeSet<Digest>,
@@ -139,7 +154,7 @@ impl Session {
 
     /// Removes a name of an image, unless it is the only one: the engine would delete the image
     /// with it.
-    async fn remove_name(&self, name: &str, image: &StoredImage) -> Result<(), Failure> {
+    async fn remove_name(&mut self, name: &str, image: &StoredImage) -> Result<(), Failure> {
         let path = format!("/images/{}/json", image.id);
         let description = self.call(Method::GET, &path, String::new()).await?;
         let description: Value = serde_json::from_str(&description)?;
@@ -181,13 +196,7 @@ impl Session {
         None
     }
 
-    /// Calls the engine directly, because the `docker` program could only get the password from a
-    /// file.
-    async fn call(&self, method: Method, path: &str, body: String) -> Result<String, Failure> {
-        let stream = TokioIo::new(UnixStream::connect(&self.socket).await?);
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
-        tokio::spawn(connection);
-
+    async fn call(&mut self, method: Method, path: &str, body: String) -> Result<String, Failure> {
         let request = Request::builder()
             .method(method)
             .uri(path)
@@ -195,10 +204,7 @@ impl Session {
             .header(header::CONTENT_TYPE, "application/json")
             .header("x-registry-auth", BASE64_URL_SAFE.encode(self.registry.login.to_string()))
             .body(body)?;
-
-        let (head, body) = sender.send_request(request).await?.into_parts();
-        let text = String::from_utf8_lossy(&body.collect().await?.to_bytes()).into_owned();
-        if head.status.is_success() { Ok(text) } else { Err(text.trim().into()) }
+        self.engine.call(request).await
     }
 }
 

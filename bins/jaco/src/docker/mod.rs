@@ -2,8 +2,10 @@
 //!
 //! It knows where the container engine is: from its own context, from `DOCKER_HOST`, or on another machine over SSH.
 
+mod api;
 mod export;
 mod registry;
+mod relay;
 
 use std::{
     io::{self, Read},

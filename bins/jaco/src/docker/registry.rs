@@ -33,7 +33,7 @@ use tokio::{net::TcpListener, task::JoinSet};
 pub(super) const REPOSITORY: &str = "jaco-export";
 /// Docker's own image store compresses small layers again for each new address, so this port is
 /// preferred.
-const USUAL_PORT: u16 = 27001;
+pub(super) const USUAL_PORT: u16 = 27001;
 const MAX_MANIFEST_BYTES: usize = 4 << 20;
 const USER: &str = "jaco";
 
