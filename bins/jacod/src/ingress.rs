@@ -50,6 +50,7 @@ pub(crate) fn options(config: &Config) -> Option<IngressOptions> {
     let mut limits = Limits::default();
     limits.trusted_proxies.clone_from(&config.trusted_proxies);
     limits.https_port = config.https_port;
+    limits.threads = std::thread::available_parallelism().map_or(1, usize::from);
     let http = config.http_addr;
     let https = config.https_addr;
     (http.is_some() || https.is_some()).then_some(IngressOptions { http, https, limits })

@@ -29,6 +29,11 @@ impl fmt::Debug for TimerPool {
 }
 
 impl TimerPool {
+    /// Frees the unused timers.
+    pub(super) fn clear(&self) {
+        *self.0.lock_anyway() = Vec::new();
+    }
+
     /// Returns a future that is ready at `deadline`.
     pub(super) fn start(&self, deadline: Instant) -> DeadlineTimer {
         let idle = self.0.lock_anyway().pop();

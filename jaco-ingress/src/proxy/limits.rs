@@ -49,6 +49,9 @@ pub struct Limits {
     pub reset_streams: usize,
     /// The time that open requests have to finish when the ingress stops.
     pub drain_time: Duration,
+    /// The largest number of threads for HTTP connections. With 0, the listener's runtime is used.
+    #[doc(hidden)]
+    pub threads: usize,
 }
 
 impl Default for Limits {
@@ -72,6 +75,7 @@ impl Default for Limits {
             streams: 128,
             reset_streams: 20,
             drain_time: Duration::from_secs(30),
+            threads: 0,
         }
     }
 }

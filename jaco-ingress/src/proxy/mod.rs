@@ -25,6 +25,7 @@ mod tunnel;
 mod upstream;
 mod webhooks;
 mod websocket;
+mod workers;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -110,6 +111,7 @@ struct IngressState {
     health: HealthEndpoint,
     webhooks: std::sync::Mutex<Option<Arc<dyn WebhookReceiver>>>,
     hashes: request::hashes::HashVerifier,
+    workers: workers::WorkerThreads,
 }
 
 /// The reverse proxy of a node. Clones share their state.
@@ -136,6 +138,7 @@ impl Ingress {
                 update_lock: std::sync::Mutex::default(),
                 endpoints: EndpointRegistry::default(),
                 counters: CounterRegistry::default(),
+                workers: workers::WorkerThreads::new(limits.threads),
                 limits,
                 connections: Arc::default(),
                 https_port: AtomicU16::new(HTTPS_PORT),

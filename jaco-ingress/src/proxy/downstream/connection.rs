@@ -29,6 +29,7 @@ use tokio_util::{
 
 use super::{
     client_limits::ConnectionGuard,
+    idle_deadlines::IdleDeadlines,
     preface::PrefixedStream,
     stream_counts::{StreamCounts, StreamGuard, wait_until_idle, wait_until_silent},
     streams::{ConnectionWithStreams, StreamExecutor},
@@ -66,6 +67,7 @@ pub(crate) struct HttpServer {
     pub(crate) tasks: TaskTracker,
     /// The upgraded connections of the listener.
     pub(crate) tunnels: Tunnels,
+    idle_deadlines: IdleDeadlines,
 }
 
 /// The upgraded connections of one listener. They do not end before the listener does.
@@ -126,6 +128,7 @@ pub(crate) async fn serve(
         kill,
         tasks: TaskTracker::new(),
         tunnels,
+        idle_deadlines: IdleDeadlines::default(),
     });
     // Tunnels come last, because an open connection may still become one.
     let mut trackers = vec![server.tasks.clone(), server.tunnels.tasks.clone()];
@@ -205,7 +208,15 @@ impl HttpServer {
         let kill = CancellationToken::new();
         let tunnel_stop = TunnelStop { pause: stop.clone(), kill: kill.clone() };
         let tunnels = Tunnels { stop: tunnel_stop, tasks: TaskTracker::new() };
-        Self { shared, transport: Transport::Plain, stop, kill, tasks: TaskTracker::new(), tunnels }
+        Self {
+            shared,
+            transport: Transport::Plain,
+            stop,
+            kill,
+            tasks: TaskTracker::new(),
+            tunnels,
+            idle_deadlines: IdleDeadlines::default(),
+        }
     }
 
     /// Creates a server for the further connections of the same listener.
@@ -217,6 +228,7 @@ impl HttpServer {
             kill: self.kill.clone(),
             tasks: TaskTracker::new(),
             tunnels: self.tunnels.clone(),
+            idle_deadlines: IdleDeadlines::default(),
         }
     }
 
@@ -236,20 +248,34 @@ impl HttpServer {
             tracing::debug!(%peer, "connection refused: too many connections");
             return;
         }
+
         let server = Arc::clone(self);
-        self.tasks.spawn(async move {
-            // As a temporary of the `match`, this large future would live as long as the connection.
-            let accepted = Box::pin(server.accept_client_before_stop(stream, peer)).await;
-            match accepted {
-                Some((AcceptedStream::Plain(stream), peer, http2)) => {
-                    server.serve_client(stream, peer, http2).await;
-                }
-                Some((AcceptedStream::Tls(stream), peer, http2)) => {
-                    server.serve_client(stream, peer, http2).await;
-                }
-                None => {}
+        let Some(worker) = self.shared.workers.choose() else {
+            self.tasks.spawn(server.open_connection(stream, peer));
+            return;
+        };
+
+        // A socket is polled by the runtime in which it was registered.
+        let unregistered = stream.into_std();
+        let serving = async move {
+            match unregistered.and_then(TcpStream::from_std) {
+                Ok(stream) => server.open_connection(stream, peer).await,
+                Err(error) => tracing::warn!(%error, "cannot hand a connection to its thread"),
             }
-        });
+        };
+        self.tasks.spawn_on(serving, &worker);
+    }
+
+    async fn open_connection(self: Arc<Self>, stream: TcpStream, address: SocketAddr) {
+        match self.accept_client_before_stop(stream, address).await {
+            Some((AcceptedStream::Plain(stream), peer, http2)) => {
+                self.spawn_client(stream, peer, http2);
+            }
+            Some((AcceptedStream::Tls(stream), peer, http2)) => {
+                self.spawn_client(stream, peer, http2);
+            }
+            None => {}
+        }
     }
 
     /// Waits until the connections of this server must end.
@@ -355,7 +381,8 @@ impl HttpServer {
         }
     }
 
-    async fn serve_client<S>(
+    /// Continues in a new task, because a task keeps the memory of its largest step.
+    fn spawn_client<S>(
         self: &Arc<Self>,
         stream: PrefixedStream<S>,
         peer: Arc<ConnectedPeer>,
@@ -363,11 +390,11 @@ impl HttpServer {
     ) where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        // Boxed, so that an idle connection only takes the memory of its own protocol.
         if http2 {
-            Box::pin(self.serve_http2(stream, peer)).await
+            let server = Arc::clone(self);
+            self.tasks.spawn(async move { server.serve_http2(stream, peer).await });
         } else {
-            Box::pin(self.serve_http1(stream, peer)).await
+            self.spawn_http1(stream, peer, Duration::ZERO);
         }
     }
 

@@ -4,6 +4,7 @@
 pub(super) mod client_limits;
 pub(super) mod connection;
 pub(super) mod head_timer;
+mod idle_deadlines;
 pub(super) mod preface;
 pub(super) mod stream_counts;
 pub(super) mod streams;

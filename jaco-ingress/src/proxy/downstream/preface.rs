@@ -17,6 +17,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 use crate::proxy::proxy_header::{self, HeaderScan};
 
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+/// Most requests arrive with one read of this size.
+const USUAL_HEAD_BYTES: usize = 2048;
 const MAX_HELLO_BYTES: usize = 64 << 10;
 
 /// A stream whose first bytes were already read. Reading it returns these bytes first.
@@ -66,9 +68,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> PrefixedStream<S> {
         self.buffer = bytes.iter().chain(&self.buffer).collect();
     }
 
-    /// Waits for data with a buffer of a few bytes. Returns false at the end of the stream.
-    pub(crate) async fn wait_for_data(&mut self) -> bool {
-        !self.buffer.is_empty() || self.read_more().await.unwrap_or(false)
+    /// Waits for data without holding a buffer. Returns false at the end of the stream.
+    pub(crate) fn poll_for_data(&mut self, cx: &mut Context<'_>) -> Poll<bool> {
+        if self.buffer.is_empty() {
+            let mut bytes = [0; USUAL_HEAD_BYTES];
+            let mut read = ReadBuf::new(&mut bytes);
+            if ready!(Pin::new(&mut self.inner).poll_read(cx, &mut read)).is_ok() {
+                self.buffer.extend_from_slice(read.filled());
+            }
+        }
+        Poll::Ready(!self.buffer.is_empty())
     }
 
     async fn read_more(&mut self) -> io::Result<bool> {

@@ -26,6 +26,10 @@ pub(crate) struct RequestAuthority {
 pub(crate) struct AuthorityCache(Mutex<Option<Arc<RequestAuthority>>>);
 
 impl AuthorityCache {
+    pub(crate) fn clear(&self) {
+        *self.0.lock_anyway() = None;
+    }
+
     /// Returns the authority of a request. `local` is the address of this node to which the client has connected. It
     /// counts if the request does not need a host and has none.
     ///

@@ -77,7 +77,7 @@ pub(crate) struct ForwardingContext<'a> {
 /// Formats an address as the value of a header.
 pub(crate) fn format_address(address: IpAddr) -> HeaderValue {
     let text = address.to_canonical().to_string();
-    HeaderValue::try_from(text).unwrap_or_else(|_| HeaderValue::from_static("unknown"))
+    HeaderValue::from_str(&text).unwrap_or_else(|_| HeaderValue::from_static("unknown"))
 }
 
 /// The forwarding headers of a request, `Host` first. They are stored as lines of HTTP/1.1, which is cheaper than

@@ -4,6 +4,7 @@
 //! and to which replica.
 
 use std::{
+    collections::BTreeMap,
     fmt, io,
     pin::pin,
     sync::{Arc, Mutex, Weak},
@@ -19,7 +20,7 @@ use super::{
     http2::{Http2Connection, Http2Connections},
     tls,
 };
-use crate::route::UpstreamProtocol;
+use crate::{proxy::workers::identify_worker, route::UpstreamProtocol};
 
 /// The largest number of idle connections per upstream.
 const MAX_IDLE_CONNECTIONS: usize = 512;
@@ -84,10 +85,23 @@ pub(crate) struct ConnectionPool {
 
 #[derive(Default)]
 struct IdleConnections {
-    /// Sorted by last use, the latest last.
-    connections: Vec<(Box<http1::Http1Connection>, Instant)>,
+    /// The connections by the worker that polls their sockets.
+    by_worker: BTreeMap<usize, IdleStack>,
     /// True while a task removes old connections.
     has_sweeper: bool,
+}
+
+/// Connections with the time of their last use, the latest last.
+type IdleStack = Vec<(Box<http1::Http1Connection>, Instant)>;
+
+impl IdleConnections {
+    fn select_own(&mut self) -> &mut IdleStack {
+        self.by_worker.entry(identify_worker()).or_default()
+    }
+
+    fn count(&self) -> usize {
+        self.by_worker.values().map(Vec::len).sum()
+    }
 }
 
 impl fmt::Debug for ConnectionPool {
@@ -105,9 +119,10 @@ fn is_kept(connection: &http1::Http1Connection, since: Instant) -> bool {
 impl ConnectionPool {
     fn take_idle(&self, tls: bool, verify_open: bool) -> Option<Box<http1::Http1Connection>> {
         let mut idle = self.idle.lock_anyway();
+        let stack = idle.select_own();
         // Two routes may disagree about the protocol of a port, for example while one is corrected.
-        while let Some(at) = idle.connections.iter().rposition(|(own, _)| own.has_tls() == tls) {
-            let (connection, since) = idle.connections.remove(at);
+        while let Some(at) = stack.iter().rposition(|(own, _)| own.has_tls() == tls) {
+            let (connection, since) = stack.remove(at);
             let usable = is_kept(&connection, since) && connection.is_open();
             if usable && (!verify_open || connection.is_open_now()) {
                 return Some(connection);
@@ -120,13 +135,14 @@ impl ConnectionPool {
     /// the sweeping task then ends.
     fn sweep(&self) -> bool {
         let mut idle = self.idle.lock_anyway();
-        idle.connections
-            .retain(|(connection, since)| is_kept(connection, *since) && connection.is_open());
-        for (connection, _) in &mut idle.connections {
-            connection.release_memory();
+        for stack in idle.by_worker.values_mut() {
+            stack.retain(|(connection, since)| is_kept(connection, *since) && connection.is_open());
+            for (connection, _) in stack {
+                connection.release_memory();
+            }
         }
         let has_http2 = self.http2.sweep();
-        idle.has_sweeper = has_http2 || !idle.connections.is_empty();
+        idle.has_sweeper = has_http2 || idle.count() > 0;
         idle.has_sweeper
     }
 }
@@ -145,10 +161,10 @@ impl UpstreamEndpoint {
     /// Returns a connection to the pool after a complete exchange.
     pub(crate) fn release_connection(self: &Arc<Self>, connection: Box<http1::Http1Connection>) {
         let mut idle = self.pool.idle.lock_anyway();
-        if idle.connections.len() >= MAX_IDLE_CONNECTIONS {
+        if idle.count() >= MAX_IDLE_CONNECTIONS {
             return;
         }
-        idle.connections.push((connection, Instant::now()));
+        idle.select_own().push((connection, Instant::now()));
         self.start_sweeper(&mut idle);
     }
 
@@ -267,7 +283,7 @@ mod tests {
             held.push(listener.accept().await.expect("one that waits").0);
             endpoint.release_connection(connection);
         }
-        let idle = || endpoint.pool.idle.lock().expect("not poisoned").connections.len();
+        let idle = || endpoint.pool.idle.lock().expect("not poisoned").count();
         assert!(endpoint.pool.sweep() && idle() == 2);
         for left in [1, 0] {
             held.pop();

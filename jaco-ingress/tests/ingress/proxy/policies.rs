@@ -19,7 +19,7 @@ const SESSION: &str = "Cookie: session=ann\r\n";
 
 /// Serves routes, the first of which has a policy.
 pub(super) async fn serve(routes: Vec<Route>, change: impl FnOnce(&mut RoutePolicy)) -> TestSite {
-    let site = TestSite::new(config([])).await;
+    let site = TestSite::start(config([]), Limits::default(), Transport::Plain).await;
     let mut policy = RoutePolicy::default();
     change(&mut policy);
     let key = (routes[0].domain.clone(), routes[0].path.clone());

@@ -80,7 +80,7 @@ pub(crate) struct TestSite {
 
 impl TestSite {
     pub(crate) async fn new(config: IngressConfig) -> Self {
-        Self::start(config, Limits::default(), Transport::Plain).await
+        Self::with_limits(config, |_| ()).await
     }
 
     pub(crate) async fn with_limits(
@@ -88,6 +88,8 @@ impl TestSite {
         change: impl FnOnce(&mut Limits),
     ) -> Self {
         let mut limits = Limits::default();
+        // As in the daemon. The callers of `start` cover an ingress without threads.
+        limits.threads = 1;
         change(&mut limits);
         Self::start(config, limits, Transport::Plain).await
     }

@@ -34,27 +34,44 @@ const DEFAULT_MAX_HEADERS: usize = 100;
 const BUSY_INTERVAL: Duration = Duration::from_millis(250);
 
 impl HttpServer {
-    pub(super) async fn serve_http1<S>(
+    /// Serves requests in a new task, which ends when the connection has been idle for `linger`.
+    pub(super) fn spawn_http1<S>(
         self: &Arc<Self>,
-        mut stream: PrefixedStream<S>,
+        stream: PrefixedStream<S>,
         peer: Arc<ConnectedPeer>,
+        linger: Duration,
     ) where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let mut linger = Duration::ZERO;
-        loop {
-            let Some(idle) = Box::pin(self.serve_requests(stream, &peer, linger)).await else {
-                return;
-            };
-            stream = idle;
+        let server = Arc::clone(self);
+        self.tasks.spawn(async move {
+            if let Some(stream) = server.serve_requests(stream, &peer, linger).await {
+                server.spawn_idle(stream, peer, linger);
+            }
+        });
+    }
 
-            let since = Instant::now();
-            let limit = self.idle_time(&peer);
+    /// Waits for the next request in a task that is as small as possible.
+    fn spawn_idle<S>(
+        self: &Arc<Self>,
+        mut stream: PrefixedStream<S>,
+        peer: Arc<ConnectedPeer>,
+        lingered: Duration,
+    ) where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        peer.authority.clear();
+        peer.timers.clear();
+        let since = Instant::now();
+        let deadline = since + self.idle_time(&peer).saturating_sub(lingered);
+        let expiry = self.idle_deadlines.share(deadline, &self.stop);
+
+        let server = Arc::clone(self);
+        self.tasks.spawn(async move {
             let has_request = tokio::select! {
                 biased;
-                has_data = stream.wait_for_data() => has_data,
-                () = peer.timers.start(since + limit.saturating_sub(linger)) => false,
-                () = self.stop.cancelled() => false,
+                has_data = poll_fn(|cx| stream.poll_for_data(cx)) => has_data,
+                () = expiry.cancelled() => false,
             };
             if !has_request {
                 // This sends the closing message of TLS if the client still reads.
@@ -62,12 +79,13 @@ impl HttpServer {
                 return;
             }
 
-            linger = if since.elapsed() < BUSY_INTERVAL {
-                BUSY_INTERVAL.min(limit)
+            let linger = if since.elapsed() < BUSY_INTERVAL {
+                BUSY_INTERVAL.min(server.idle_time(&peer))
             } else {
                 Duration::ZERO
             };
-        }
+            server.spawn_http1(stream, peer, linger);
+        });
     }
 
     /// Serves requests until none has begun for `linger`, and returns the stream. `None` if the

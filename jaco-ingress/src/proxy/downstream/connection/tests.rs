@@ -32,10 +32,9 @@ fn connect(trusted: bool, http2: bool) -> (DuplexStream, CancellationToken) {
         kill,
         tasks: TaskTracker::new(),
         tunnels: Tunnels { stop: tunnel_stop, tasks: TaskTracker::new() },
+        idle_deadlines: IdleDeadlines::default(),
     });
-    tokio::spawn(async move {
-        server.serve_client(PrefixedStream::new(stream), peer, http2).await;
-    });
+    server.spawn_client(PrefixedStream::new(stream), peer, http2);
     (client, stop)
 }
 
