@@ -38,6 +38,10 @@ enum Comparison {
     /// Starts and updates thirty replicas, and loses a host: JACO, Swarm, Nomad, Compose and bare engines.
     #[command(alias = "swarm")]
     Replicas,
+    /// Starts five services, beside Docker Compose, and measures the idle daemon.
+    Startup,
+    /// Measures clusters of 5 and of 50 nodes.
+    Scale,
     /// Measures what clients see while a host is cut off.
     Failover,
     /// Copies and moves of a volume, beside rsync.
@@ -46,7 +50,7 @@ enum Comparison {
     Backups,
     /// Memory for the backup and restore of a million files, beside restic.
     BackupMemory,
-    /// Measures the dashboard and the recording of usage.
+    /// Measures the recording of usage.
     Monitoring,
     /// Compares HTTP proxies: JACO, HAProxy, nginx and Caddy.
     Ingress,
@@ -60,12 +64,14 @@ impl Bench {
     pub(crate) fn run(&self) -> Result<()> {
         use Comparison::{
             BackupMemory, Backups, Code, Failover, Images, Ingress, Mesh, Monitoring, Names,
-            Replicas, Volumes,
+            Replicas, Scale, Startup, Volumes,
         };
         let Self { rounds, seconds, .. } = *self;
         let all = vec![
             Images,
+            Startup,
             Replicas,
+            Scale,
             Failover,
             Volumes,
             Backups,
@@ -87,6 +93,8 @@ impl Bench {
                 _ if !is_root() => return Err(TaskError::NotRoot { what: "the comparison" }),
                 Images => ("images", comparisons::images(rounds)?),
                 Replicas => ("replicas", comparisons::replicas(rounds)?),
+                Startup => ("startup", comparisons::startup(rounds)?),
+                Scale => ("scale", comparisons::scale(rounds)?),
                 Failover => ("failover", comparisons::failover(rounds)?),
                 Volumes => ("volumes", comparisons::volumes(rounds)?),
                 Backups => ("backups", comparisons::backups(compare_backups, rounds)?),

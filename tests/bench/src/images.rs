@@ -11,10 +11,12 @@ use crate::{
 };
 
 const FIRST_PUSH: Measure = Cost("First push to three hosts (s)");
-const CHANGE: Measure = Cost("One changed line, until it is served (s)");
+const CHANGE: Measure = Cost("One changed line, first response (s)");
+const REMOTE_CHANGE: Measure = Cost("The same with the engine elsewhere (s)");
+const WHOLE_CHANGE: Measure = Cost("One changed line, until every node serves it (s)");
 const WRITTEN: Measure = Cost("One changed line, written by all engines (MB)");
 const IMAGE_MEBIBYTES: u32 = 500;
-const CHANGES_PER_ROUND: u8 = 3;
+const CHANGES_PER_ROUND: u8 = 1;
 const COMPOSE: &str = "services:
   web:
     build: .
@@ -26,6 +28,15 @@ const DOCKERFILE: &str = r#"FROM large:1
 CMD ["busybox", "httpd", "-f", "-p", "8080", "-h", "/site"]
 COPY index.html /site/
 "#;
+
+/// The seconds that a change has taken.
+#[derive(Debug)]
+pub struct ChangeTimes {
+    /// Until one host has served it.
+    first: f64,
+    /// Until the command has ended, and no old replica is left.
+    whole: f64,
+}
 
 /// A web site on top of a large base image, on the host of its developer.
 #[derive(Debug)]
@@ -62,16 +73,16 @@ impl<'a> ImageProject<'a> {
         Ok(Self { cluster, developer, stack })
     }
 
-    /// Changes the page and deploys it. Returns the seconds until it was first served.
+    /// Changes the page and deploys it.
     ///
     /// # Errors
     /// Fails if the page is not served, or the rollout fails.
-    pub fn deploy(&self, cli: &Cli, page: &str) -> Result<f64> {
-        let up = cli.on_host(self.developer).command(&["apply", "--build", "--wait=3m"]);
+    pub fn deploy(&self, cli: &Cli, page: &str) -> Result<ChangeTimes> {
+        let up = cli.command(&["apply", "--build", "--wait=3m"]);
         self.time_change(up, page, &self.cluster.rig().hosts()[..3])
     }
 
-    fn time_change(&self, mut up: Command, page: &str, hosts: &[Host]) -> Result<f64> {
+    fn time_change(&self, mut up: Command, page: &str, hosts: &[Host]) -> Result<ChangeTimes> {
         self.stack.put("index.html", page)?;
         // Both programs then use the same builder, whether or not buildx is installed.
         up.env("DOCKER_BUILDKIT", "0")
@@ -81,12 +92,53 @@ impl<'a> ImageProject<'a> {
             host.http_get(&format!("http://{}:18080/", host.address()))
                 .is_ok_and(|text| text == page)
         };
-        time_until(vec![up], || hosts.iter().any(is_served))
+
+        let began = Instant::now();
+        let first = time_until(vec![up], || hosts.iter().any(is_served))?;
+        Ok(ChangeTimes { first, whole: began.elapsed().as_secs_f64() })
+    }
+
+    /// Deploys changes in turn with Compose. `cli` does not share the engine's loopback.
+    fn compare_changes(
+        &self,
+        cli: &Cli,
+        compose: impl Fn() -> Command,
+        round: u8,
+        samples: &mut Samples,
+    ) -> Result<()> {
+        let hosts = self.cluster.rig().hosts();
+        for change in 0..=CHANGES_PER_ROUND {
+            let page = format!("{round}.{change}");
+            let mut up = compose();
+            up.args(["up", "-d", "--build"]);
+
+            let before = count_written_bytes(hosts)?;
+            let own = self.deploy(&cli.on_host(self.developer), &format!("local {page}"))?;
+            let between = count_written_bytes(hosts)?;
+            let peer = self.time_change(up, &page, &hosts[3..])?;
+            let after = count_written_bytes(hosts)?;
+            // The first version only starts the services.
+            if change == 0 {
+                continue;
+            }
+
+            let remote = self.deploy(cli, &format!("remote {page}"))?;
+            for (measure, own, peer) in [
+                (CHANGE, own.first, peer.first),
+                (REMOTE_CHANGE, remote.first, peer.first),
+                (WHOLE_CHANGE, own.whole, peer.whole),
+                (WRITTEN, (between - before) as f64 / 1e6, (after - between) as f64 / 1e6),
+            ] {
+                samples.add(measure, "JACO", own);
+                samples.add(measure, "Docker Compose", peer);
+            }
+        }
+        Ok(())
     }
 }
 
 /// Runs commands at the same time, and returns the seconds until `is_done`.
-fn time_until(commands: Vec<Command>, is_done: impl Fn() -> bool) -> Result<f64> {
+pub(crate) fn time_until(commands: Vec<Command>, is_done: impl Fn() -> bool) -> Result<f64> {
     let began = Instant::now();
     thread::scope(|scope| {
         let running: Vec<_> =
@@ -135,10 +187,10 @@ pub fn compare_images(
     cluster.join(2, 0)?;
     cluster.wait_members_ready(&[0, 1, 2], Timeout::LONG)?;
     let [token, ca] = ["token", "ca_fingerprint"].map(|key| init[key].as_str().unwrap_or_default());
-    let cli = cluster
+    let elsewhere = cluster
         .cli(0)
-        .over_tls(cluster.node(0).server(), &["--token", token, "--ca-fingerprint", ca])
-        .on_host(developer);
+        .over_tls(cluster.node(0).server(), &["--token", token, "--ca-fingerprint", ca]);
+    let cli = elsewhere.on_host(developer);
     let directory = rig.directory().join("registry");
     let address = rig.registry_address();
     let config = directory.with_extension("yml");
@@ -181,28 +233,8 @@ pub fn compare_images(
             "JACO",
             time_push(&own, cli.command(&["image", "push", &own]), vec![apply])?,
         );
-        // The first version only starts the services.
-        for change in 0..=CHANGES_PER_ROUND {
-            for program in ["JACO", "Docker Compose"] {
-                let page = format!("{program} {round}.{change}");
-                let before = count_written_bytes(rig.hosts())?;
-                let mut up = compose();
-                up.args(["up", "-d", "--build"]);
-                let took = if program == "JACO" {
-                    project.deploy(&cli, &page)?
-                } else {
-                    project.time_change(up, &page, &rig.hosts()[3..])?
-                };
-                if change > 0 {
-                    samples.add(CHANGE, program, took);
-                    samples.add(
-                        WRITTEN,
-                        program,
-                        (count_written_bytes(rig.hosts())? - before) as f64 / 1e6,
-                    );
-                }
-            }
-        }
+        project.compare_changes(&elsewhere, &compose, round, &mut samples)?;
+
         ImageProject::create(cluster, developer, IMAGE_MEBIBYTES)?;
         let pulls = nodes.iter().map(|node| node.engine().command(&["pull", &shared])).collect();
         samples.add(

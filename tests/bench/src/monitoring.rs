@@ -1,20 +1,16 @@
-//! Measures the recording of 100 replicas, and the overview of 100 deployments with 1,000 replicas.
+//! Measures the recording of 100 replicas.
 
 use std::{
     fs,
     time::{Duration, UNIX_EPOCH},
 };
 
-use jaco_harness::{Cluster, Process, Result, Stack, Timeout, run, until};
+use jaco_harness::{Cluster, Result, Stack, Timeout, run, until};
 
 use crate::{Measure::Cost, Samples};
 
-/// The workers wait for a service that cannot be placed, so that they need no containers.
-const COMPOSE: &str = "services:
-  web: {image: 'busybox:rig', command: httpd -f -p 80, stop_signal: SIGKILL}
-  db: {image: 'busybox:rig', deploy: {replicas: 0, placement: {constraints: [node.labels.disk == ssd]}}}
-  worker: {image: 'busybox:rig', deploy: {replicas: 0}, depends_on: [db]}
-";
+const COMPOSE: &str =
+    "services: {web: {image: 'busybox:rig', command: httpd -f -p 80, stop_signal: SIGKILL}}";
 
 /// Waits for a second of the sampling interval, and returns the seconds of CPU that a process has used.
 fn read_cpu_at(pid: i32, second: u64) -> Result<f64> {
@@ -90,45 +86,6 @@ pub fn measure_monitoring(cluster: &mut Cluster, rounds: u8) -> Result<Samples> 
                 (after - before) / 0.15,
             );
         }
-    }
-    names.iter().try_for_each(|name| {
-        cli.run(&["scale", &format!("{name}/db=1"), &format!("{name}/worker=9")]).map(drop)
-    })?;
-    wait_for(900, "pending")?;
-
-    let server =
-        Process::start(&mut cli.command(&["dashboard", "--no-open"]), &directory.join("link"))?;
-    let jar = directory.join("cookies").display().to_string();
-    let fetch = |url: &str, format| {
-        run(
-            "curl",
-            &[
-                "-fsL",
-                "--noproxy",
-                "*",
-                "-b",
-                &jar,
-                "-c",
-                &jar,
-                "-o",
-                "/dev/null",
-                "-w",
-                format,
-                url,
-            ],
-        )
-    };
-    let link = until(Timeout::NORMAL, "the link", || {
-        server.tail(2).lines().next().map(str::to_owned).ok_or(String::new())
-    })?;
-    let overview = fetch(&link, "%{url_effective}?period=6m")?;
-    for _ in 0..20 * u32::from(rounds) {
-        let figures: Vec<f64> = fetch(&overview, "%{time_total} %{size_download}")?
-            .split(' ')
-            .flat_map(str::parse)
-            .collect();
-        samples.add(Cost("Overview (ms)"), "JACO", figures[0] * 1000.0);
-        samples.add(Cost("Overview (KB)"), "JACO", figures[1] / 1000.0);
     }
     Ok(samples)
 }

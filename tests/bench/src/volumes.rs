@@ -67,14 +67,7 @@ pub fn compare_volumes(cluster: &mut Cluster, rounds: u8) -> Result<Samples> {
 
 /// Returns the anonymous memory of a process in MiB.
 pub(crate) fn read_memory(pid: i32) -> f64 {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    status
-        .lines()
-        .find_map(|line| {
-            line.strip_prefix("RssAnon:")?.split_whitespace().next()?.parse::<f64>().ok()
-        })
-        .unwrap_or(f64::NAN)
-        / 1024.0
+    crate::usage::read_mebibytes(pid, "RssAnon")
 }
 
 fn fill(volume: &Path, files: u32) -> io::Result<()> {

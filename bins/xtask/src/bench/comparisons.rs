@@ -1,13 +1,13 @@
 //! Prepares and runs each comparison. The programs take turns, so that other load on the machine affects all of them.
 
-use std::fs;
+use std::{env, fs, path::PathBuf};
 
 use jaco_bench::{
     Cable, Contender, Jaco, JacoMesh,
     Measure::{Cost, Rate},
     NameServer, Nomad, Samples, Swarm, Traffic, Tunnel, WireguardGo, compare_images,
-    compare_proxies, compare_volumes, lose_host, measure_monitoring, race, start_with_compose,
-    start_with_engines, throughput,
+    compare_proxies, compare_startup, compare_volumes, lose_host, measure_monitoring,
+    measure_scale, race, start_with_compose, start_with_engines, throughput,
 };
 use jaco_harness::{Cluster, EngineRelease, NodeOptions, Rig, RigOptions};
 
@@ -42,7 +42,7 @@ fn install(programs: &[(&'static str, &'static str)]) -> Result<Vec<String>> {
 /// Starts hosts for the shipped binaries, and returns them with a description of their engine.
 fn start_hosts(hosts: u8) -> Result<(Cluster, String)> {
     setup::install()?;
-    let (_, binaries) = build::binaries(BuildKind::Released)?;
+    let (_, binaries) = build::binaries(BuildKind::Shipped)?;
     // All hosts need the same engine: a swarm of different releases would be slower.
     let engine = EngineRelease::chosen()?.or(Some(EngineRelease::Installed));
     let rig = Rig::up(&RigOptions { hosts, engine, ..RigOptions::default() })?;
@@ -117,6 +117,21 @@ pub(super) fn replicas(rounds: u8) -> Result<Results> {
     Ok(Results { samples, peers })
 }
 
+pub(super) fn startup(rounds: u8) -> Result<Results> {
+    let compose = ComposeProgram::find()?;
+    let (mut cluster, engine) = start_daemons(1)?;
+    cluster.form()?;
+
+    let samples = compare_startup(&mut cluster, || compose.command(), rounds)?;
+    Ok(Results { samples, peers: vec![format!("Compose {}", compose.version), engine] })
+}
+
+pub(super) fn scale(rounds: u8) -> Result<Results> {
+    setup::install()?;
+    let peers = install(&[("curl", "curl")])?;
+    Ok(Results { samples: measure_scale(&build_parts()?, rounds)?, peers })
+}
+
 pub(super) fn failover(rounds: u8) -> Result<Results> {
     let (cluster, engine) = start_daemons(3)?;
     cluster.form()?;
@@ -181,12 +196,12 @@ pub(super) fn ingress(rounds: u8, seconds: u8) -> Result<Results> {
 
 pub(super) fn names(rounds: u8) -> Result<Results> {
     let peers = install(&[("dnsmasq", "dnsmasq-base"), ("dnsperf", "dnsperf")])?;
-    build_parts()?;
+    let parts = build_parts()?;
 
     let directory = target().join("bench-names");
     fs::create_dir_all(&directory).map_err(file_error("create", &directory))?;
     let servers = [
-        ("JACO", NameServer::jaco(&target().join("dist/responder"), &directory)?),
+        ("JACO", NameServer::jaco(&parts.join("responder"), &directory)?),
         ("dnsmasq", NameServer::dnsmasq(&directory)?),
     ];
 
@@ -208,14 +223,12 @@ pub(super) fn mesh(rounds: u8, seconds: u8) -> Result<Results> {
         ("wg", "wireguard-tools"),
     ])?;
     let peers = install(&[("wireguard-go", "wireguard-go")])?;
-    build_parts()?;
+    let parts = build_parts()?;
 
     let cable = Cable::create()?;
     let traffic = [1, 4].map(|streams| Traffic { streams, seconds });
-    let mut tunnels: [Box<dyn Tunnel>; 2] = [
-        Box::new(JacoMesh::new(target().join("dist/mesh-node"))),
-        Box::new(WireguardGo::default()),
-    ];
+    let mut tunnels: [Box<dyn Tunnel>; 2] =
+        [Box::new(JacoMesh::new(parts.join("mesh-node"))), Box::new(WireguardGo::default())];
 
     let mut samples = Samples::default();
     for _ in 0..rounds {
@@ -228,10 +241,14 @@ pub(super) fn mesh(rounds: u8, seconds: u8) -> Result<Results> {
     Ok(Results { samples, peers })
 }
 
-/// Builds the DNS server and the mesh as programs of their own, with the profile and the features of the daemon.
-fn build_parts() -> Result<()> {
+/// Builds the programs that run parts of the daemon, with its profile and features, unless
+/// `JACO_BIN_DIR` has them. Returns their directory.
+fn build_parts() -> Result<PathBuf> {
+    if let Some(directory) = env::var_os("JACO_BIN_DIR") {
+        return Ok(directory.into());
+    }
+
     let mut build = cargo(&["build", "--profile", "dist"]);
-    build.args(["--bin", "mesh-node", "--bin", "responder"]);
-    build.args(["-p", "jaco-bench", "-p", "jaco-cli", "-p", "jacod"]);
-    run(&mut build)
+    run(build.args(["-p", "fake-node", "-p", "jaco-bench", "-p", "jaco-cli", "-p", "jacod"]))?;
+    Ok(target().join("dist"))
 }

@@ -5,7 +5,6 @@
 
 mod gateway;
 mod load;
-mod usage;
 
 use std::{
     fs,
@@ -21,7 +20,7 @@ use jaco_harness::{
 use self::gateway::Gateway;
 use crate::{
     Measure::{self, Cost, Rate},
-    Samples,
+    Samples, usage,
 };
 
 /// The domain of all routes: `site-0.bench.test`, `site-1.bench.test` and so on.

@@ -17,11 +17,14 @@ const MEBIBYTES: u32 = 32;
 /// Deploys a project from a host through the first node, changes a line, and returns the bytes that the change makes engines write.
 fn change_a_line(cluster: &Cluster, developer: usize) -> Outcome<u64> {
     let hosts = cluster.rig().hosts();
-    let cli = cluster.cli(0);
+    let cli = cluster.cli(0).on_host(&hosts[developer]);
     let project = ImageProject::create(cluster, &hosts[developer], MEBIBYTES)?;
     project.deploy(&cli, &format!("first of {developer}"))?;
     let before = count_written_bytes(hosts)?;
     project.deploy(&cli, &format!("second of {developer}"))?;
+    // This command line has another loopback than the engine, as with Docker Desktop.
+    project.deploy(&cluster.cli(0), &format!("third of {developer}"))?;
+    assert!(!hosts[developer].engine().docker(&["ps", "--all"])?.contains("jaco-relay"));
     assert!(!hosts[developer].engine().docker(&["images"])?.contains("jaco-export"));
     Ok(count_written_bytes(hosts)? - before)
 }

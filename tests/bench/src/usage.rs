@@ -1,4 +1,4 @@
-//! Measures the resources that a proxy uses. The numbers of the kernel are added up for all processes of
+//! Measures the resources that a program uses. The numbers of the kernel are added up for all processes of
 //! its process group.
 
 use std::{fs, path::PathBuf, time::Duration};
@@ -9,7 +9,7 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 const CLOCK_TICK: Duration = Duration::from_millis(10);
 
 /// Raises the limit of open files to the maximum, for this process and its children.
-pub(super) fn raise_descriptors() {
+pub(crate) fn raise_descriptors() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     // If the limit is too low, connections fail and the benchmark reports them.
@@ -17,7 +17,7 @@ pub(super) fn raise_descriptors() {
 }
 
 /// Returns the processor time that a process group has used.
-pub(super) fn processor(group: i32) -> Duration {
+pub(crate) fn processor(group: i32) -> Duration {
     let ticks = members(group).into_iter().filter_map(|(_, stat)| {
         // After the name come state, parent and group. User and system time are fields 12 and 13.
         let mut times = stat.split(' ').skip(11).map(|time| time.parse::<u32>().ok());
@@ -27,7 +27,7 @@ pub(super) fn processor(group: i32) -> Duration {
 }
 
 /// Returns the memory of a process group in KiB. Shared memory counts once.
-pub(super) fn memory(group: i32) -> u64 {
+pub(crate) fn memory(group: i32) -> u64 {
     let kib = members(group).into_iter().filter_map(|(process, _)| {
         let rollup = fs::read_to_string(process.join("smaps_rollup")).ok()?;
         let line = rollup.lines().find_map(|line| line.strip_prefix("Pss:"))?;
@@ -46,4 +46,12 @@ fn members(group: i32) -> Vec<(PathBuf, String)> {
         (its_group == group).then(|| (path, rest.to_owned()))
     };
     processes.filter_map(|entry| member(entry.ok()?.path())).collect()
+}
+
+/// Returns a size from the status of one process, such as `VmRSS`.
+pub(crate) fn read_mebibytes(pid: i32, key: &str) -> f64 {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    let line = status.lines().find(|line| line.starts_with(key));
+    let kibibytes = line.and_then(|line| line.split_whitespace().nth(1)?.parse::<f64>().ok());
+    kibibytes.unwrap_or(f64::NAN) / 1024.0
 }
