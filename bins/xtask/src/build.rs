@@ -18,10 +18,8 @@ const FIRST_SHIPPED_BUILD_MINUTES: u32 = 20;
 /// The ways to build `jaco` and `jacod`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BuildKind {
-    /// As they are shipped, but without link-time optimisation: for people and for tests of limits.
+    /// As they are shipped: for people, benchmarks and tests of limits.
     Shipped,
-    /// Exactly as they are shipped: for benchmarks.
-    Released,
     /// With the tests, so that nothing is compiled twice. Assertions and checks of overflows are on.
     Tested,
 }
@@ -36,16 +34,9 @@ pub(crate) fn binaries(kind: BuildKind) -> Result<(PathBuf, Binaries)> {
     }
     let built = match kind {
         BuildKind::Shipped => {
-            say::step(
-                "Building jaco and jacod as they are shipped, but without link-time optimisation",
-            );
-            announce_first_build(&target().join("rig/jacod"), FIRST_SHIPPED_BUILD_MINUTES);
-            build_programs("rig")?;
-            target().join("rig")
-        }
-        BuildKind::Released => {
             say::step("Building jaco and jacod as they are shipped");
-            build_programs("dist")?;
+            announce_first_build(&target().join("dist/jacod"), FIRST_SHIPPED_BUILD_MINUTES);
+            build_programs()?;
             target().join("dist")
         }
         BuildKind::Tested => {
@@ -77,8 +68,8 @@ pub(crate) fn binaries(kind: BuildKind) -> Result<(PathBuf, Binaries)> {
     Ok((directory, binaries))
 }
 
-fn build_programs(profile: &str) -> Result<()> {
-    let mut build = cargo(&["build", "--profile", profile, "-p", "jaco-cli", "-p", "jacod"]);
+fn build_programs() -> Result<()> {
+    let mut build = cargo(&["build", "--profile", "dist", "-p", "jaco-cli", "-p", "jacod"]);
     with_reminders("Building jaco and jacod", || run(&mut build))
 }
 
