@@ -2,7 +2,6 @@
 
 use std::{
     process::Command,
-    thread,
     time::{Duration, Instant},
 };
 
@@ -57,7 +56,7 @@ pub fn compare_startup(
 
         let applied = cli.run(&["apply", &stack.manifest(), "--wait"])?;
         samples.add(STARTUP, "JACO", applied.took.as_secs_f64());
-        thread::sleep(IDLE_TIME);
+        usage::observe(IDLE_TIME);
         samples.add(MEMORY, "JACO", usage::read_mebibytes(daemon, "VmRSS"));
         cli.run(&["delete", "five", "--volumes", "--purge", "--wait"])?;
     }

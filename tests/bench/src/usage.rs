@@ -55,3 +55,9 @@ pub(crate) fn read_mebibytes(pid: i32, key: &str) -> f64 {
     let kibibytes = line.and_then(|line| line.split_whitespace().nth(1)?.parse::<f64>().ok());
     kibibytes.unwrap_or(f64::NAN) / 1024.0
 }
+
+/// Leaves the measured programs alone for some time.
+#[allow(clippy::disallowed_methods, reason = "the time is part of the measurement")]
+pub(crate) fn observe(time: Duration) {
+    std::thread::sleep(time);
+}

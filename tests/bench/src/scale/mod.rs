@@ -5,7 +5,6 @@ mod fleet;
 use std::{
     fs,
     path::Path,
-    thread,
     time::{Duration, Instant},
 };
 
@@ -73,7 +72,7 @@ impl ScaleRun<'_> {
         let polls = POLLS_PER_ROUND * usize::from(rounds);
         let mut bytes = 0.0;
         for _ in 0..polls {
-            thread::sleep(POLL_INTERVAL);
+            usage::observe(POLL_INTERVAL);
             self.add("overview of 1,000 replicas (ms)", session.load()?.seconds * 1000.0);
             bytes += session.poll()?.bytes;
         }
@@ -87,7 +86,7 @@ impl ScaleRun<'_> {
         let pid = self.fleet.find_leader()?.process.pid();
         let processor = usage::processor(pid);
         let traffic = count_traffic(pid)?;
-        thread::sleep(IDLE_TIME);
+        usage::observe(IDLE_TIME);
 
         let share = usage::processor(pid).saturating_sub(processor).div_duration_f64(IDLE_TIME);
         let rate = (count_traffic(pid)? - traffic) / IDLE_TIME.as_secs_f64();
