@@ -6,10 +6,15 @@ use bytes::Bytes;
 use futures::TryStreamExt as _;
 use jaco_api::model::{Digest, ReplicaState, StoredImage};
 use jaco_client::{Apply, PushedImage};
-use jaco_runtime::{ContainerRuntime as _, container::ImageRef, testing::Op};
+use jaco_runtime::{
+    ContainerRuntime as _, RuntimeError,
+    container::{ImageRef, TarSource},
+    testing::Op,
+};
+use tokio::sync::{Mutex, mpsc};
 
 use super::{
-    cluster::{TestNode, cluster, three_voters},
+    cluster::{TestNode, cluster, start_node, three_voters, wait_until_ready},
     *,
 };
 
@@ -26,6 +31,10 @@ async fn stored(engine: &FakeRuntime, name: &str) -> Option<StoredImage> {
 
 /// Sends an image from the engine of a developer.
 pub(super) async fn push(client: &Client, laptop: &FakeRuntime, name: &str) -> PushedImage {
+    try_push(client, laptop, name).await.unwrap()
+}
+
+async fn try_push(client: &Client, laptop: &FakeRuntime, name: &str) -> Result<PushedImage, Error> {
     // On a busy machine, the first call to a node can take longer than a push waits for it.
     eventually(client, "every node to answer", |c| async move {
         c.images().await.ok()?.silent_nodes.is_empty().then_some(())
@@ -36,7 +45,7 @@ pub(super) async fn push(client: &Client, laptop: &FakeRuntime, name: &str) -> P
     let archive: Vec<Bytes> = laptop.save_image(&image).await.unwrap().try_collect().await.unwrap();
     let archive = archive.concat();
     let open = move || Ok(Cursor::new(archive.clone()));
-    client.push_image(&name.parse().unwrap(), &found, open, |_| ()).await.unwrap()
+    client.push_image(&name.parse().unwrap(), &found, open, |_| ()).await
 }
 
 /// Returns a manifest for one replica on a node, whose image must not come from a registry.
@@ -128,4 +137,60 @@ async fn pushed_and_built_images_avoid_nodes_of_another_architecture() {
     })
     .await;
     assert!(hosts[1].runtime.containers().is_empty());
+}
+
+/// An engine that ends a load only when the test has seen the image on another node.
+struct GatedLoads {
+    engine: FakeRuntime,
+    outcomes: Mutex<mpsc::Receiver<Result<(), RuntimeError>>>,
+}
+
+#[async_trait::async_trait]
+impl jaco_runtime::Delegate for GatedLoads {
+    fn inner(&self) -> &dyn jaco_runtime::ContainerRuntime {
+        &self.engine
+    }
+
+    async fn load_image(&self, archive: TarSource) -> Result<(), RuntimeError> {
+        self.outcomes.lock().await.recv().await.unwrap()?;
+        self.engine.load_image(archive).await
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_nodes_load_a_large_image_together_and_its_tag_moves_only_if_the_first_succeeds() {
+    let dir = tempfile::tempdir().unwrap();
+    let (outcome, outcomes) = mpsc::channel(1);
+    let gated = GatedLoads { engine: FakeRuntime::new(), outcomes: Mutex::new(outcomes) };
+    let config = config_with_reserved_ports(&dir.path().join("a")).named("a".parse().unwrap());
+    let first = Node::builder(config).runtime(Arc::new(gated)).start().await.unwrap();
+    first.init(&"admin".parse().unwrap()).await.unwrap();
+    let client = first.client();
+
+    let engine = Arc::new(FakeRuntime::new());
+    let second = start_node(dir.path().join("b"), "b", &engine).await;
+    let issued = client.issue_join_token(None).await.unwrap();
+    second.client().join(&issued.peer, &issued.token).await.unwrap();
+    wait_until_ready(&client, 2).await;
+
+    let laptop = FakeRuntime::new();
+    let refusal = RuntimeError::Refused { status: 500, message: "no space left".to_owned() };
+    let mut accepted = None;
+    for (byte, result) in [(1, Ok(())), (2, Err(refusal)), (3, Ok(()))] {
+        let id = laptop.build_image("shop.web:1", &[&vec![byte; 16 << 20]]);
+        let succeeds = result.is_ok();
+        let ending = async {
+            eventually(&client, "the second copy", |_| stored(&engine, &id)).await;
+            outcome.send(result).await.unwrap();
+        };
+        let (pushed, ()) = tokio::join!(try_push(&client, &laptop, "shop.web:1"), ending);
+
+        if succeeds {
+            assert_eq!(pushed.unwrap().nodes.len(), 2);
+            accepted = Some(id);
+        } else {
+            assert_eq!(code(pushed), ErrorCode::EngineError);
+        }
+        assert_eq!(stored(&engine, "shop.web:1").await.map(|image| image.id), accepted);
+    }
 }

@@ -23,7 +23,7 @@ use jaco_api::{
 };
 use jaco_client::ImageTransfer;
 use jaco_runtime::container::loaded_name;
-use tokio::task::spawn_blocking;
+use tokio::{sync::oneshot, task::spawn_blocking};
 
 use super::{
     EngineImages,
@@ -33,6 +33,16 @@ use super::{
     received::{RESERVED_BYTES, ReceivedFiles, lost, storage_error},
 };
 use crate::rpc::{ImagePieces, IncomingImage, MissingParts, OwnImages as _};
+
+/// The nodes that wait for a load.
+pub(super) enum LoadPurpose {
+    /// Only this one.
+    Own,
+    /// Others too. They may fetch the image during the load, by the name that is sent here.
+    Shared(oneshot::Sender<String>),
+    /// Perhaps only others, because a client on this host sends the image.
+    ForPeers,
+}
 
 /// Stores pieces up to the end of the image. If the disk is full, the files of the transfer are
 /// deleted: the image from a registry takes less space, and may still fit.
@@ -153,9 +163,9 @@ impl EngineImages {
         &self,
         image: &IncomingImage,
         pieces: ImagePieces,
-        for_peers: bool,
+        purpose: LoadPurpose,
     ) -> Result<(), ApiError> {
-        let loading = Box::pin(self.load_pieces(image, pieces, for_peers));
+        let loading = Box::pin(self.load_pieces(image, pieces, purpose));
         let cleaner = self.cleaner.borrow().upgrade();
         match cleaner {
             Some(node) => node.cleaner.record(&image.name, image.origin, loading).await,
@@ -167,7 +177,7 @@ impl EngineImages {
         &self,
         incoming: &IncomingImage,
         pieces: ImagePieces,
-        for_peers: bool,
+        purpose: LoadPurpose,
     ) -> Result<(), ApiError> {
         let (files, replaced) = self.received.begin(&incoming.transfer).await;
         let received = replaced.run_until_cancelled(receive(files, pieces)).await;
@@ -184,6 +194,7 @@ impl EngineImages {
             ..LoadedImage::default()
         };
 
+        let for_peers = matches!(purpose, LoadPurpose::ForPeers);
         // A sender omits the configuration if it knows that the engine has the image.
         let is_there =
             image.config.is_empty() || (for_peers && self.find(&incoming.id, "").await?.is_some());
@@ -198,6 +209,14 @@ impl EngineImages {
 
         for (layer, path) in &image.files {
             image.blobs.insert(*layer, describe_blob(path).map_err(storage_error)?);
+        }
+
+        let mut arriving = None;
+        if let LoadPurpose::Shared(shared) = purpose {
+            arriving = self.arriving.share(incoming, &image);
+            if let Some(arriving) = &arriving {
+                let _ = shared.send(arriving.name.clone());
+            }
         }
 
         let image = Arc::new(image);
@@ -229,6 +248,8 @@ impl EngineImages {
             files.remove();
         })
         .await;
+        // The cache has the layers now.
+        drop(arriving);
         Ok(())
     }
 

@@ -4,6 +4,7 @@
 //! transfer in progress [has received](received), and [recent layers](kept) for other nodes.
 
 mod archive;
+mod arriving;
 mod cleaner;
 mod kept;
 mod loading;
@@ -29,11 +30,16 @@ use jaco_api::{
 use jaco_client::ImageTransfer;
 use jaco_control::updates::TagLookup;
 use jaco_runtime::{ContainerRuntime, RuntimeError, container::ImageRef};
-use tokio::{sync::Semaphore, task::spawn_blocking};
+use tokio::{
+    sync::{Semaphore, oneshot},
+    task::spawn_blocking,
+};
 
 use self::{
+    arriving::ArrivingImages,
     cleaner::ImageCleanerWatch,
     kept::{KeptImages, LAYER_LIFETIME},
+    loading::LoadPurpose,
     official_tags::OfficialTags,
     received::ReceivedImages,
 };
@@ -50,6 +56,7 @@ const MAX_RECEIVERS: usize = 2;
 pub(super) struct EngineImages {
     runtime: Arc<dyn ContainerRuntime>,
     received: Arc<ReceivedImages>,
+    arriving: ArrivingImages,
     kept: Arc<KeptImages>,
     /// The ids of the images that the engine has failed to export.
     unreadable: Mutex<BTreeSet<String>>,
@@ -84,6 +91,7 @@ impl EngineImages {
         Self {
             runtime,
             received,
+            arriving: ArrivingImages::default(),
             kept,
             unreadable: Mutex::default(),
             sending,
@@ -200,7 +208,27 @@ impl OwnImages for EngineImages {
     }
 
     async fn load(&self, image: &IncomingImage, pieces: ImagePieces) -> Result<(), ApiError> {
-        self.load_and_record(image, pieces, false).await
+        self.load_and_record(image, pieces, LoadPurpose::Own).await
+    }
+
+    async fn load_and_share(
+        &self,
+        image: &IncomingImage,
+        pieces: ImagePieces,
+        shared: oneshot::Sender<String>,
+    ) -> Result<(), ApiError> {
+        self.load_and_record(image, pieces, LoadPurpose::Shared(shared)).await
+    }
+
+    async fn find_sendable(
+        &self,
+        name: &str,
+        platform: &str,
+    ) -> Result<Option<StoredImage>, ApiError> {
+        match self.arriving.describe(name, platform) {
+            Some(image) => Ok(Some(image)),
+            None => self.find(name, platform).await,
+        }
     }
 
     async fn load_for_peers(
@@ -208,7 +236,7 @@ impl OwnImages for EngineImages {
         image: &IncomingImage,
         pieces: ImagePieces,
     ) -> Result<(), ApiError> {
-        self.load_and_record(image, pieces, true).await
+        self.load_and_record(image, pieces, LoadPurpose::ForPeers).await
     }
 
     fn send(&self, id: &str, transfer: ImageTransfer) -> Result<ImagePieces, ApiError> {
@@ -216,8 +244,9 @@ impl OwnImages for EngineImages {
             let message = format!("this node already sends images to {MAX_RECEIVERS} others");
             ApiError::new(ErrorCode::RateLimited, message)
         })?;
-        let kept = self.kept.open(id, &transfer.missing);
-        Ok(archive::read(Arc::clone(&self.runtime), id.to_owned(), kept, transfer, permit))
+        let arriving = self.arriving.open(id, &transfer.missing);
+        let layers = arriving.or_else(|| self.kept.open(id, &transfer.missing));
+        Ok(archive::read(Arc::clone(&self.runtime), id.to_owned(), layers, transfer, permit))
     }
 
     async fn prune(&self, dry_run: bool) -> Result<Vec<PrunedImage>, ApiError> {

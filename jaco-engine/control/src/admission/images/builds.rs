@@ -31,6 +31,13 @@ pub(crate) struct NodeBuild {
 }
 
 impl NodeBuild {
+    /// Returns what identifies a build in every image store.
+    pub(crate) fn identify(layers: &[Digest], created: Option<Timestamp>) -> Digest {
+        let created = created.unwrap_or_default().0.to_be_bytes();
+        let identity: Vec<u8> = layers.iter().flat_map(|layer| layer.0).chain(created).collect();
+        Digest::of(&identity)
+    }
+
     /// Returns the second name of a build, or `None` if its tag would be too long.
     pub(crate) fn name(tagged: &str, build: &Digest) -> Option<String> {
         let tag = tagged.rsplit('/').next()?.split_once(':').map(|(_, tag)| tag);

@@ -56,11 +56,10 @@ pub(super) fn describe_build(name: &str, held: &[HeldImage]) -> Option<NodeBuild
     if held.iter().any(|other| other.platform != image.platform) {
         return None;
     }
-    let created = image.created.unwrap_or_default().0.to_be_bytes();
-    let identity: Vec<u8> = image.layers.iter().flat_map(|layer| layer.0).chain(created).collect();
+    let identity = NodeBuild::identify(&image.layers, image.created);
     let same = held.iter().filter(|other| image.is_same_build(other));
     Some(NodeBuild {
-        reference: NodeBuild::name(name, &Digest::of(&identity))?,
+        reference: NodeBuild::name(name, &identity)?,
         created: image.created,
         platform: image.platform.clone(),
         is_sent: image.sent,

@@ -1,11 +1,11 @@
-//! Asks other members for images, fetches them from there, and gives them to others.
+//! Asks other members for images, and fetches them from there.
 
 use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, future::join_all, stream};
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Digest, ImageOrigin, Node, NodeName, NodeStatus, StoredImage, Timestamp, runs_on},
+    model::{Digest, ImageOrigin, Node, NodeName, NodeStatus, StoredImage, Timestamp},
     pb::{self, image_piece::Piece, relay_client::RelayClient},
 };
 use tonic::transport::Channel;
@@ -13,7 +13,6 @@ use tonic::transport::Channel;
 use super::{ImagePieces, IncomingImage, MAX_MESSAGE_BYTES, pieces, received_files};
 use crate::{
     admission::NodeBuild,
-    contents::holders,
     retry::Backoff,
     rpc::{
         Api, Membership,
@@ -29,19 +28,15 @@ pub(super) const FIND_TIMEOUT: Duration = Duration::from_secs(2);
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for the next piece of an image. An engine may first write all of a large image to its disk.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(600);
-/// Time limit for a member to fetch an image from this node.
-const FETCH_TIMEOUT: Duration = Duration::from_secs(3600);
 /// First and longest delay before a member is asked again that sends images to others.
 const BUSY_DELAYS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
-/// Number of nodes that have an image after a client has sent it.
-const MIN_COPIES: usize = 2;
 
 pub(super) fn client(api: &Api, node: &Node) -> Result<RelayClient<Channel>, ApiError> {
     let client = RelayClient::new(api.peers.channel(node)?);
     Ok(client.max_decoding_message_size(MAX_MESSAGE_BYTES))
 }
 
-fn others(membership: &Membership) -> Vec<Arc<Node>> {
+pub(super) fn others(membership: &Membership) -> Vec<Arc<Node>> {
     let state = membership.state.newest();
     state.nodes().filter(|node| node.id != membership.id).cloned().collect()
 }
@@ -232,81 +227,6 @@ fn with_piece_timeout(node: NodeName, pieces: ImagePieces) -> ImagePieces {
         })
     });
     pieces.boxed()
-}
-
-/// Gives an image of this node to the members that have another one with its name, and to one more if no other member has
-/// it. Returns the nodes that have it, and those that may have another one.
-pub(super) async fn spread(
-    api: &Api,
-    membership: &Membership,
-    name: &str,
-    platform: &str,
-) -> Result<pb::PushImageResponse, ApiError> {
-    let own = api.images()?.find(name, platform).await?.unwrap_or_default();
-    let others = others(membership);
-    let ImageSearch { found, mut silent } = ask(api, others.clone(), name, platform).await;
-    let (same, outdated): (Vec<_>, Vec<_>) =
-        found.into_iter().partition(|found| found.image.id == own.id);
-    let mut nodes = vec![membership.name.clone()];
-    nodes.extend(same.into_iter().map(|found| found.node.name.clone()));
-    let offers = outdated.iter().map(|found| offer(api, membership, &found.node, name, platform));
-    for (FoundImage { node, .. }, is_taken) in outdated.iter().zip(join_all(offers).await) {
-        if is_taken {
-            nodes.push(node.name.clone());
-        } else {
-            silent.push(Arc::clone(node));
-        }
-    }
-    let is_candidate = |node: &&Arc<Node>| {
-        node.status == NodeStatus::Ready
-            && !node.is_ready_without_space()
-            && runs_on(platform, &node.facts.platform)
-            && silent.iter().all(|other| other.id != node.id)
-    };
-    let candidates = others.iter().filter(is_candidate).map(|node| node.id).collect();
-    for id in holders(&Digest::of(name.as_bytes()), &candidates) {
-        if nodes.len() >= MIN_COPIES {
-            break;
-        }
-        let node = others.iter().find(|node| node.id == id);
-        if let Some(node) = node
-            && offer(api, membership, node, name, platform).await
-        {
-            nodes.push(node.name.clone());
-        }
-    }
-    let names = |nodes: Vec<NodeName>| nodes.iter().map(ToString::to_string).collect();
-    Ok(pb::PushImageResponse {
-        nodes: names(nodes),
-        silent_nodes: names(silent.iter().map(|node| node.name.clone()).collect()),
-    })
-}
-
-/// Makes a member fetch an image from this node. Returns false if that fails.
-async fn offer(
-    api: &Api,
-    membership: &Membership,
-    node: &Node,
-    name: &str,
-    platform: &str,
-) -> bool {
-    let asked = async {
-        let image = pb::RelayImage { name: name.to_owned(), platform: platform.to_owned() };
-        let request = pb::RelayFetchImage { image: Some(image), node: membership.name.to_string() };
-        let answer = client(api, node)?.fetch_image(request).await;
-        answer.map(drop).map_err(|status| relayed(&node.name, status))
-    };
-    let taken = with_time_limit(FETCH_TIMEOUT, node, asked).await;
-    taken
-        .inspect_err(|error| {
-            tracing::warn!(
-                node = %node.name,
-                image = name,
-                %error,
-                "cannot give an image to a node"
-            );
-        })
-        .is_ok()
 }
 
 /// Gives a build its second name on the nodes that have it. Other nodes fetch it by that name.

@@ -9,6 +9,7 @@ mod own;
 pub(super) mod ports;
 mod pruning;
 pub(super) mod registries;
+mod spreading;
 mod summary;
 mod tags;
 mod unregistered;
@@ -16,7 +17,7 @@ mod waiting;
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use futures::StreamExt as _;
+use futures::{FutureExt as _, StreamExt as _};
 use jaco_api::{
     convert::{parse, parse_digest},
     error::{ApiError, ErrorCode},
@@ -24,6 +25,7 @@ use jaco_api::{
     pb::{self, image_piece::Piece, images_server},
 };
 use jaco_client::ImageTransfer;
+use tokio::sync::oneshot;
 use tonic::{Request, Response, Status, Streaming};
 
 pub use self::members::fetch;
@@ -93,11 +95,21 @@ impl images_server::Images for ImageService {
         record_push(&membership, &who, &name, &image.id).await?;
         let images = self.0.images()?;
         let pieces = pieces(messages, ApiError::from);
-        match who.uid {
-            Some(_) => images.load_for_peers(&incoming, pieces).await?,
-            None => images.load(&incoming, pieces).await?,
+        let copies = spreading::ImageCopies {
+            api: &self.0,
+            membership: &membership,
+            name: &incoming.name,
+            platform: &image.platform,
+        };
+
+        if who.uid.is_some() {
+            images.load_for_peers(&incoming, pieces).await?;
+        } else {
+            let (shared, build) = oneshot::channel();
+            let loading = images.load_and_share(&incoming, pieces, shared);
+            tokio::try_join!(loading, copies.start_early(build).map(Ok))?;
         }
-        let spread = members::spread(&self.0, &membership, &incoming.name, &image.platform).await?;
+        let spread = copies.spread().await?;
         waiting::retry_replicas(&membership, &name.to_string()).await;
         Ok(Response::new(spread))
     }
@@ -205,7 +217,7 @@ pub(super) async fn find(
     image: pb::RelayImage,
 ) -> Result<pb::RelayFoundImage, ApiError> {
     let images = api.images()?;
-    let found = images.find(&image.name, &image.platform).await?;
+    let found = images.find_sendable(&image.name, &image.platform).await?;
     let origin = found.as_ref().and_then(|found| images.origin(&found.id, &image.name));
     let sent = origin >= Some(ImageOrigin::Sent);
     let tagged_at = if sent { images.tagged_at(&image.name).await } else { None };
@@ -224,7 +236,8 @@ pub(super) async fn send(
 ) -> Result<Response<Answers<pb::ImagePiece>>, ApiError> {
     let image = request.image.unwrap_or_default();
     let images = api.images()?;
-    let Some(StoredImage { id, layers, .. }) = images.find(&image.name, &image.platform).await?
+    let Some(StoredImage { id, layers, .. }) =
+        images.find_sendable(&image.name, &image.platform).await?
     else {
         let message = format!("node {} has no image {} any more", api.node, image.name);
         return Err(ApiError::new(ErrorCode::ContentMissing, message));

@@ -12,8 +12,13 @@ use jaco_api::{
     pb::image_piece::Piece,
 };
 use jaco_client::ImageTransfer;
+use tokio::sync::oneshot;
 
-use crate::{rpc::Membership, updates::TagLookup};
+use crate::{
+    admission::{NodeBuild, names_one_build},
+    rpc::Membership,
+    updates::TagLookup,
+};
 
 /// An image in pieces, with its configuration at the end.
 pub type ImagePieces = BoxStream<'static, Result<Piece, ApiError>>;
@@ -30,6 +35,18 @@ pub struct IncomingImage {
     /// Identifies the transfer. Another one with the same text continues an interrupted one, and ends one that is in
     /// progress.
     pub transfer: String,
+}
+
+impl IncomingImage {
+    /// Returns a name that only this build can have, or `None` if its tag would be too long.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn name_build(&self, layers: &[Digest], created: Option<Timestamp>) -> Option<String> {
+        if names_one_build(&self.name) {
+            return Some(self.name.clone());
+        }
+        NodeBuild::name(&self.name, &NodeBuild::identify(layers, created))
+    }
 }
 
 /// The parts of an image that this node lacks.
@@ -107,6 +124,32 @@ pub trait OwnImages: Send + Sync {
     /// `content_missing` when a part is missing that this node had before, `disk_full`, `conflict` when another transfer of
     /// the image has begun, or the engine's error.
     async fn load(&self, image: &IncomingImage, pieces: ImagePieces) -> Result<(), ApiError>;
+    /// Works like [`load`](Self::load). If other nodes can fetch the image while the engine is
+    /// loading it, `shared` gets the name to ask for.
+    ///
+    /// # Errors
+    /// The same as for `load`.
+    #[doc(hidden)]
+    async fn load_and_share(
+        &self,
+        image: &IncomingImage,
+        pieces: ImagePieces,
+        _shared: oneshot::Sender<String>,
+    ) -> Result<(), ApiError> {
+        self.load(image, pieces).await
+    }
+    /// Works like [`find`](Self::find), and includes the images that are shared during their load.
+    ///
+    /// # Errors
+    /// The engine's error.
+    #[doc(hidden)]
+    async fn find_sendable(
+        &self,
+        name: &str,
+        platform: &str,
+    ) -> Result<Option<StoredImage>, ApiError> {
+        self.find(name, platform).await
+    }
     /// Works like [`missing`](Self::missing) for a client on this host. If the engine has built the image, the layers that
     /// other nodes will need count as missing, because the client exports them faster than this node.
     ///
