@@ -44,6 +44,7 @@ pub use frontends::{
 };
 pub use name_servers::{NameServers, name_servers};
 pub use network_config::node_network_config;
+use volumes::writers::UnsettledReplicas;
 
 use crate::{
     command::has_other_user,
@@ -80,8 +81,9 @@ pub fn project(
     let name = state.node(node)?.name.clone();
     let mut replicas = BTreeMap::new();
     let mut networks = BTreeMap::new();
+    let unsettled = UnsettledReplicas::find(state, node);
     for replica in state.replicas_on(node) {
-        let assigned = assign(state, replica, documents);
+        let assigned = assign(state, replica, documents, &unsettled);
         for spec in assigned.spec.iter().chain(&assigned.prepare) {
             for attachment in &spec.networks {
                 let network = assign_network(state, replica, &attachment.network, documents);
@@ -168,8 +170,15 @@ fn has_service(revision: &crate::state::StoredRevision, replica: &ReplicaId) -> 
     revision.services.contains_key(&replica.service)
 }
 
-fn assign(state: &State, replica: &Replica, documents: &dyn Documents) -> AssignedReplica {
-    let spec = documents.container(&replica.container).map(|spec| with_facts(state, replica, spec));
+fn assign(
+    state: &State,
+    replica: &Replica,
+    documents: &dyn Documents,
+    unsettled: &UnsettledReplicas<'_>,
+) -> AssignedReplica {
+    let spec = documents
+        .container(&replica.container)
+        .map(|spec| with_facts(state, replica, spec, unsettled));
     let mut waiting_on = match replica.intent {
         Intent::Run => waiting_on(state, replica),
         Intent::Remove => depend::dependants(state, replica),
@@ -216,6 +225,7 @@ fn with_facts(
     state: &State,
     replica: &Replica,
     mut spec: Arc<ContainerSpec>,
+    unsettled: &UnsettledReplicas<'_>,
 ) -> Arc<ContainerSpec> {
     let mut kept = state.volumes_of_replica(&replica.id).peekable();
     if kept.peek().is_some() {
@@ -223,7 +233,7 @@ fn with_facts(
         Arc::make_mut(&mut spec).mounts.extend(mounts);
     }
     volumes::replace_paths(state, replica, &mut spec);
-    let assigned = volumes::assign_volumes(state, replica, &spec).unwrap_or_default();
+    let assigned = volumes::assign_volumes(state, replica, &spec, unsettled).unwrap_or_default();
     // The agent must never get facts that a manifest has written.
     if assigned != AssignedVolumes::default() || AssignedVolumes::are_attached(&spec) {
         assigned.attach(Arc::make_mut(&mut spec));

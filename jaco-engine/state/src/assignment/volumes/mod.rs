@@ -10,7 +10,7 @@ use jaco_model::model::{
 };
 
 use crate::state::{State, VolumeRecord, host_path_name, is_host_path};
-use writers::{list_local_predecessors, may_hold_data};
+use writers::{UnsettledReplicas, may_hold_data};
 
 /// Mounts the volumes that have replaced relative directories of a host. Revisions keep the paths, so a move changes none.
 pub(super) fn replace_paths(state: &State, replica: &Replica, spec: &mut Arc<ContainerSpec>) {
@@ -43,6 +43,7 @@ pub(super) fn assign_volumes(
     state: &State,
     replica: &Replica,
     spec: &ContainerSpec,
+    unsettled: &UnsettledReplicas<'_>,
 ) -> Option<AssignedVolumes> {
     let runs = replica.intent == Intent::Run && state.supports(Feature::VolumeIdentity);
     let schedule = &state.service_of_replica(replica).filter(|_| runs)?.schedule;
@@ -104,7 +105,7 @@ pub(super) fn assign_volumes(
     let directories = schedule.relative_paths().map(|(volume, _)| volume).filter(is_directory);
     assigned.directories = directories.map(str::to_owned).collect();
     if spec.mounts.iter().any(|mount| !mount.read_only) {
-        assigned.predecessors = list_local_predecessors(state, replica);
+        assigned.predecessors = unsettled.list_predecessors(state, replica);
     }
     Some(assigned)
 }

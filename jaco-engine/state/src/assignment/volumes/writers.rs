@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use jaco_model::model::{
-    DeploymentName, DeploymentPhase, Intent, Replica, ReplicaId, ServiceDefinition, ServiceName,
-    shares_data,
+    DeploymentName, DeploymentPhase, Intent, NodeId, Replica, ReplicaId, ServiceDefinition,
+    ServiceName, shares_data,
 };
 
 use crate::{
@@ -15,23 +15,52 @@ use crate::{
     state::{State, StoredRevision},
 };
 
-/// Lists the replicas of the same node that a replica may have to wait for, each with its first generation that may keep
-/// running. The node compares their mounts.
-pub(in crate::assignment) fn list_local_predecessors(
-    state: &State,
-    replica: &Replica,
-) -> Vec<(ReplicaId, u64)> {
-    // A service that has crashed does not wait for the updates of the services with which it shares data.
-    let awaits_updates = !has_started(replica) || !state.is_current(replica);
-    let first_kept = |other: &Replica| {
-        if is_predecessor(state, other, replica) {
-            Some(u64::MAX)
+/// The replicas of one node that are tasks, or are changing. All others never wait for each other,
+/// so that a node at rest need not compare every pair.
+pub(in crate::assignment) struct UnsettledReplicas<'a>(Vec<&'a Replica>);
+
+impl<'a> UnsettledReplicas<'a> {
+    pub(in crate::assignment) fn find(state: &'a State, node: NodeId) -> Self {
+        let replicas = state.replicas_on(node).map(|replica| &**replica);
+        let unsettled = replicas.filter(|replica| {
+            may_have_rivals(state, replica)
+                || is_leaving(state, replica)
+                || is_being_replaced(state, replica)
+        });
+        Self(unsettled.collect())
+    }
+
+    /// Lists the replicas of the same node that a replica may have to wait for, each with its first
+    /// generation that may keep running. The node compares their mounts.
+    pub(super) fn list_predecessors(
+        &self,
+        state: &State,
+        replica: &Replica,
+    ) -> Vec<(ReplicaId, u64)> {
+        // A service that has crashed does not wait for the updates of the services with which it shares data.
+        let awaits_updates = !has_started(replica) || !state.is_current(replica);
+        let describe = |other: &Replica| {
+            if other.id == replica.id {
+                return None;
+            }
+            if is_predecessor(state, other, replica) {
+                return Some((other.id.clone(), u64::MAX));
+            }
+            let is_awaited = awaits_updates && is_being_replaced(state, other);
+            is_awaited.then(|| (other.id.clone(), other.generation))
+        };
+
+        if may_have_rivals(state, replica) {
+            state.replicas_on(replica.node).filter_map(|other| describe(other)).collect()
         } else {
-            (awaits_updates && is_being_replaced(state, other)).then_some(other.generation)
+            self.0.iter().copied().filter_map(describe).collect()
         }
-    };
-    let others = state.replicas_on(replica.node).filter(|other| other.id != replica.id);
-    others.filter_map(|other| Some((other.id.clone(), first_kept(other)?))).collect()
+    }
+}
+
+/// Returns whether a replica can conflict with one that runs its service's current container.
+fn may_have_rivals(state: &State, replica: &Replica) -> bool {
+    state.task(&replica.id).is_some() || !state.is_current(replica)
 }
 
 /// Lists the predecessors on other nodes that write to a network volume of a replica.
