@@ -133,9 +133,18 @@ impl Inode {
     /// Creates an entry of this directory in place of whatever has its name. Hard links are
     /// resolved from `top`.
     pub(crate) fn create(&self, entry: &TreeEntry, top: &Self) -> io::Result<()> {
-        let name = entry.path.name();
-        self.remove(name)?;
+        // Most names are free, and looking for one that is absent costs half as much as creating it.
+        match self.create_new(entry, top) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                self.remove(entry.path.name())?;
+                self.create_new(entry, top)
+            }
+            created => created,
+        }
+    }
 
+    fn create_new(&self, entry: &TreeEntry, top: &Self) -> io::Result<()> {
+        let name = entry.path.name();
         if let Some(link) = &entry.link {
             link.check()?;
             let mut parent = Self(top.0.try_clone()?);

@@ -306,6 +306,9 @@ impl Mirror {
         }
 
         // Reading back a preliminary pass leaves less to read after the last one.
+        if commit.is_none() && self.rewrites.as_ref().is_some_and(TreeRewrites::is_empty) {
+            return Ok(());
+        }
         let found = self.scan()?;
         let Some(expected) = commit else { return Ok(()) };
 

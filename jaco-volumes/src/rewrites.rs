@@ -43,6 +43,11 @@ pub(crate) struct TreeRewrites {
 }
 
 impl TreeRewrites {
+    /// Returns whether no entry was written.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.current.is_none()
+    }
+
     /// Records what a record is about to change.
     pub(crate) fn note(&mut self, record: &CopyRecord<'_>) {
         match record {

@@ -57,6 +57,8 @@ const MAX_STREAMS: u32 = 256;
 const STREAM_WINDOW: u32 = 1 << 20;
 /// Bytes of all streams of a connection that may wait for their readers.
 const CONNECTION_WINDOW: u32 = 64 * STREAM_WINDOW;
+/// Fits a chunk of a volume. Each frame costs its sender a system call, and the default is 16 KiB.
+const MAX_FRAME_BYTES: u32 = 256 << 10;
 /// Bytes in flight of a connection inside the process.
 const DUPLEX_BUFFER: usize = 64 << 10;
 
@@ -175,6 +177,7 @@ impl Server {
             .http2_keepalive_interval(Some(Duration::from_secs(30)))
             .http2_keepalive_timeout(Some(Duration::from_secs(10)))
             .max_concurrent_streams(MAX_STREAMS)
+            .max_frame_size(MAX_FRAME_BYTES)
             // A stream whose client does not read must leave room for the others.
             .initial_stream_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
