@@ -22,7 +22,8 @@ use super::{
 };
 use crate::{proxy::workers::identify_worker, route::UpstreamProtocol};
 
-/// The largest number of idle connections per upstream.
+/// The largest number of idle connections per upstream and thread. With a shared limit, a thread
+/// that is no longer busy would keep the others from reusing theirs.
 const MAX_IDLE_CONNECTIONS: usize = 512;
 /// The longest time that a connection stays idle.
 const MAX_IDLE_TIMEOUT: Duration = Duration::from_secs(55);
@@ -161,10 +162,11 @@ impl UpstreamEndpoint {
     /// Returns a connection to the pool after a complete exchange.
     pub(crate) fn release_connection(self: &Arc<Self>, connection: Box<http1::Http1Connection>) {
         let mut idle = self.pool.idle.lock_anyway();
-        if idle.count() >= MAX_IDLE_CONNECTIONS {
+        let stack = idle.select_own();
+        if stack.len() >= MAX_IDLE_CONNECTIONS {
             return;
         }
-        idle.select_own().push((connection, Instant::now()));
+        stack.push((connection, Instant::now()));
         self.start_sweeper(&mut idle);
     }
 

@@ -89,7 +89,7 @@ impl TestSite {
     ) -> Self {
         let mut limits = Limits::default();
         // As in the daemon. The callers of `start` cover an ingress without threads.
-        limits.threads = 1;
+        limits.threads = 4;
         change(&mut limits);
         Self::start(config, limits, Transport::Plain).await
     }
