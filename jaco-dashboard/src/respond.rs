@@ -2,6 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc, time::SystemTime};
 
+use futures::future::BoxFuture;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use jaco_client::{Error, ErrorCode, model::Timestamp};
 use jiff::tz::TimeZone;
@@ -74,6 +75,24 @@ impl Dashboard {
     ///
     /// The dashboard needs the root of its origin. `visitor` is the address of the browser.
     pub async fn respond(
+        &self,
+        request: Request<Vec<u8>>,
+        visitor: SocketAddr,
+    ) -> Response<String> {
+        self.start_response(request, visitor).await
+    }
+
+    /// Hides the type of the future. Otherwise, each program would compile all pages again.
+    #[inline(never)]
+    fn start_response(
+        &self,
+        request: Request<Vec<u8>>,
+        visitor: SocketAddr,
+    ) -> BoxFuture<'_, Response<String>> {
+        Box::pin(self.admit_and_respond(request, visitor))
+    }
+
+    async fn admit_and_respond(
         &self,
         request: Request<Vec<u8>>,
         visitor: SocketAddr,
