@@ -14,6 +14,7 @@ use crate::{
 
 const STARTUP: Measure = Cost("Five services are healthy (s)");
 const MEMORY: Measure = Cost("Resident memory of an idle daemon (MiB)");
+const DATA_MEMORY: Measure = Cost("The same without mapped code (MiB)");
 const IDLE_TIME: Duration = Duration::from_secs(40);
 const COMPOSE: &str = "
 x-service: &service
@@ -58,6 +59,7 @@ pub fn compare_startup(
         samples.add(STARTUP, "JACO", applied.took.as_secs_f64());
         usage::observe(IDLE_TIME);
         samples.add(MEMORY, "JACO", usage::read_mebibytes(daemon, "VmRSS"));
+        samples.add(DATA_MEMORY, "JACO", usage::read_mebibytes(daemon, "RssAnon"));
         cli.run(&["delete", "five", "--volumes", "--purge", "--wait"])?;
     }
     Ok(samples)

@@ -17,7 +17,7 @@ pub(crate) fn raise_descriptors() {
 }
 
 /// Returns the processor time that a process group has used.
-pub(crate) fn processor(group: i32) -> Duration {
+pub(crate) fn read_cpu_time(group: i32) -> Duration {
     let ticks = members(group).into_iter().filter_map(|(_, stat)| {
         // After the name come state, parent and group. User and system time are fields 12 and 13.
         let mut times = stat.split(' ').skip(11).map(|time| time.parse::<u32>().ok());

@@ -125,9 +125,9 @@ impl Gateway {
         command: &mut Command,
         done: impl Fn(&str) -> Option<u64>,
     ) -> Result<f64> {
-        let before = usage::processor(self.pid);
+        let before = usage::read_cpu_time(self.pid);
         let printed = command.text()?;
-        let used = usage::processor(self.pid).saturating_sub(before);
+        let used = usage::read_cpu_time(self.pid).saturating_sub(before);
         let done = done(&printed).ok_or_else(|| HarnessError::Command {
             line: format!("{command:?}"),
             status: "not everything was answered well".to_owned(),

@@ -95,6 +95,9 @@ fn measure_round(
     for gateway in gateways.iter().filter(|gateway| !gateway.logs) {
         samples.add(MEMORY, gateway.name, gateway.idle(IDLE_CONNECTIONS)?);
     }
+
+    // JACO's second run meets a thread that is still saturated, so the settings take turns too.
+    let mut log_settings = [false, true];
     for (load, silent, logged) in LOADS.into_iter().flat_map(|load| vec![load; seconds.into()]) {
         for gateway in
             gateways.iter().filter(|gateway| silent != LAYER4 || gateway.has_layer4_port())
@@ -102,7 +105,8 @@ fn measure_round(
             match logged {
                 Some(logged) if gateway.logs => samples.add(logged, gateway.name, load(gateway)?),
                 Some(logged) if gateway.pid == pid => {
-                    for (logs, measure) in [(false, silent), (true, logged)] {
+                    for logs in log_settings {
+                        let measure = if logs { logged } else { silent };
                         set_access_log(node, logs)?;
                         samples.add(measure, gateway.name, load(gateway)?);
                     }
@@ -118,6 +122,7 @@ fn measure_round(
             }
         }
         gateways.reverse();
+        log_settings.reverse();
     }
     Ok(())
 }

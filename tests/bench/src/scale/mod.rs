@@ -84,11 +84,11 @@ impl ScaleRun<'_> {
 
     fn measure_idle(&mut self) -> Result<()> {
         let pid = self.fleet.find_leader()?.process.pid();
-        let processor = usage::processor(pid);
+        let cpu_time = usage::read_cpu_time(pid);
         let traffic = count_traffic(pid)?;
         usage::observe(IDLE_TIME);
 
-        let share = usage::processor(pid).saturating_sub(processor).div_duration_f64(IDLE_TIME);
+        let share = usage::read_cpu_time(pid).saturating_sub(cpu_time).div_duration_f64(IDLE_TIME);
         let rate = (count_traffic(pid)? - traffic) / IDLE_TIME.as_secs_f64();
         self.add("idle leader's CPU (% of a core)", share * 100.0);
         self.add("idle leader's memory (MiB)", usage::read_mebibytes(pid, "VmRSS"));
