@@ -40,6 +40,10 @@ pub(super) fn changes(saved: &str, rules: Option<&Ruleset>, family: IpFamily) ->
     for (table, chains) in &tables {
         let mut commands = String::new();
         for chain in chains.policies.keys() {
+            if table == "filter" && chain == "FORWARD" && needs_fallback(chains) {
+                keep_anywhere(chain, chains, &pins.forward, &mut commands);
+                continue;
+            }
             let needed = match (table.as_str(), chain.as_str()) {
                 ("filter", "INPUT") if may_drop(chains, "INPUT") => &pins.input,
                 ("filter", name) if name == entry_chain(chains) && may_drop(chains, "FORWARD") => {
@@ -114,11 +118,28 @@ fn entry_chain(chains: &Chains) -> &'static str {
     if chains.policies.contains_key(USER) { USER } else { "FORWARD" }
 }
 
+/// Returns true if FORWARD needs the rules of DOCKER-USER too. For each new network, older engines
+/// delete the jump to that chain and insert it again. Meanwhile, packets meet the policy.
+fn needs_fallback(chains: &Chains) -> bool {
+    entry_chain(chains) != "FORWARD" && drops_by_default(chains, "FORWARD")
+}
+
+fn drops_by_default(chains: &Chains, chain: &str) -> bool {
+    chains.policies.get(chain).is_some_and(|policy| policy == "DROP")
+}
+
 /// Returns true if the policy or another program's rule may drop packets in a chain.
 fn may_drop(chains: &Chains, chain: &str) -> bool {
     let foreign = |rules: &Vec<String>| rules.iter().any(|rule| !rule.ends_with(MARK));
-    chains.policies.get(chain).is_some_and(|policy| policy == "DROP")
-        || chains.rules.get(chain).is_some_and(foreign)
+    drops_by_default(chains, chain) || chains.rules.get(chain).is_some_and(foreign)
+}
+
+/// Works like [`move_to_top`], but accepts that the engine inserts its own rules above them.
+fn keep_anywhere(chain: &str, chains: &Chains, needed: &[String], commands: &mut String) {
+    let held = chains.rules.get(chain).into_iter().flatten();
+    if held.filter(|rule| rule.ends_with(MARK)).ne(needed) {
+        move_to_top(chain, chains, needed, commands);
+    }
 }
 
 /// Moves the needed rules to the top, because any rule above them may drop packets first.

@@ -88,6 +88,8 @@ fn the_accepts_are_put_at_the_top_of_the_chain_that_the_engine_leaves_to_users()
         "*filter\n\
          -I DOCKER-USER 1 -d 10.244.0.0/14 -i jaco0 -m comment --comment jaco -j ACCEPT\n\
          -I DOCKER-USER 2 -s 10.244.0.0/14 -o jaco0 -m comment --comment jaco -j ACCEPT\n\
+         -I FORWARD 1 -d 10.244.0.0/14 -i jaco0 -m comment --comment jaco -j ACCEPT\n\
+         -I FORWARD 2 -s 10.244.0.0/14 -o jaco0 -m comment --comment jaco -j ACCEPT\n\
          COMMIT\n"
     );
     let pinned = applied(ENGINE_20, &commands);
@@ -179,6 +181,7 @@ fn a_container_in_several_networks_crosses_from_bridge_to_bridge() {
         commands,
         "*filter\n\
          -I DOCKER-USER 1 -s 10.244.0.0/14 -d 10.244.0.0/14 -m comment --comment jaco -j ACCEPT\n\
+         -I FORWARD 1 -s 10.244.0.0/14 -d 10.244.0.0/14 -m comment --comment jaco -j ACCEPT\n\
          COMMIT\n"
     );
     let pinned = applied(ENGINE_20, &commands);

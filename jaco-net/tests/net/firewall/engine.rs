@@ -78,6 +78,12 @@ fn accepts_are_kept_at_the_top(variant: &str, chains: &EngineChains) {
     };
     pinned();
 
+    // For every new network, the engine takes its jump away for a moment.
+    tool(&lab, &iptables, &["-w", "-D", "FORWARD", "-j", "DOCKER-USER"]);
+    pinned();
+    tool(&lab, &iptables, &["-w", "-I", "FORWARD", "-j", "DOCKER-USER"]);
+    assert!(!lab.on_node(async || chains.pin(&rules).await).unwrap(), "that is no damage");
+
     // The engine inserts rules at the top, as it does for every new network.
     tool(&lab, &iptables, &["-w", "-I", "DOCKER-USER", "-j", "DROP"]);
     assert!(!open(FAR_A, A1), "a rule above the accepts drops the packet");
