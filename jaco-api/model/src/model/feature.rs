@@ -88,6 +88,8 @@ features! {
         WatchedRollouts,
     }
     (0, 1, 3) => {
+        /// A released virtual address is not assigned again while clients may have cached it.
+        AddressReuseDelay,
         /// The schedule of a volume's backups can have a time zone.
         BackupTimeZones,
         /// A completed replica counts towards the minimum that a rollout must keep.

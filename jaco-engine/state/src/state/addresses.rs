@@ -1,6 +1,6 @@
 //! Reads the virtual addresses of services, and finds services that need one.
 
-use std::{net::IpAddr, ops::Bound, sync::Arc};
+use std::{collections::BTreeSet, net::IpAddr, ops::Bound, sync::Arc};
 
 use jaco_model::model::{
     DeploymentName, NetworkName, Replica, ServiceDefinition, ServiceName, VirtualAddress,
@@ -61,10 +61,14 @@ impl State {
         };
         self.virtual_addresses.find(&key).map(|row| row.address)
     }
-    /// Returns the free address for the next service.
+    /// Returns the free address for the next service. Recently released ones are the last resort.
     #[must_use]
     pub fn next_virtual_address(&self) -> Option<IpAddr> {
-        self.settings.service_pool.lowest_free(self.services_by_address.keys().copied())
+        let pool = self.settings.service_pool;
+        let used = || self.services_by_address.keys().copied();
+        let released = self.released_addresses.iter().map(|(address, _)| *address);
+        let avoided: BTreeSet<_> = used().chain(released).collect();
+        pool.lowest_free(avoided).or_else(|| pool.lowest_free(used()))
     }
     /// Returns the usage of `service_pool`.
     #[must_use]

@@ -53,6 +53,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         owners,
         subnets,
         virtual_addresses,
+        released_addresses,
         certificates,
         issuances,
         acme_accounts,
@@ -109,6 +110,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         && is_same(inventoried_nodes, &other.inventoried_nodes)
         && is_same(subnets, &other.subnets)
         && is_same(virtual_addresses, &other.virtual_addresses)
+        && is_same(released_addresses, &other.released_addresses)
         && is_same(certificates, &other.certificates)
         && is_same(issuances, &other.issuances)
         && is_same(acme_accounts, &other.acme_accounts)

@@ -210,6 +210,8 @@ pub struct State {
     pub(crate) subnets: Table<SubnetKey, Subnet>,
     /// Virtual addresses of services.
     pub(crate) virtual_addresses: Table<VirtualAddressKey, VirtualAddress>,
+    /// The virtual addresses that clients may still have cached, with the times of their release.
+    pub(crate) released_addresses: Table<IpAddr, Timestamp>,
     /// The certificate of each domain.
     pub(crate) certificates: Table<Domain, StoredCertificate>,
     /// The progress of each domain whose certificate a CA issues.

@@ -10,7 +10,7 @@ use jaco_model::{
     model::{
         AccessSettings, AuditEvent, BackupSettings, Deployment, InvalidSetting, JoinToken,
         NamedFile, Node, NodeId, OperatorToken, Replica, ReplicaEvent, Sealed, Settings,
-        StoredCertificate, Subnet, VirtualAddress,
+        StoredCertificate, Subnet, Timestamp, VirtualAddress,
     },
     pb,
 };
@@ -112,6 +112,7 @@ fn message(state: &State) -> pb::Snapshot {
         owners,
         subnets,
         virtual_addresses,
+        released_addresses,
         certificates,
         issuances,
         acme_accounts,
@@ -181,6 +182,10 @@ fn message(state: &State) -> pb::Snapshot {
         owners: owners.iter().map(|(name, owner)| (name.clone(), owner.to_string())).collect(),
         subnets: rows(subnets),
         virtual_addresses: rows(virtual_addresses),
+        released_addresses: released_addresses
+            .iter()
+            .map(|(address, at)| (address.to_string(), at.0))
+            .collect(),
         certificates: rows(certificates),
         issuances: rows(issuances),
         acme_accounts: acme_accounts
@@ -298,6 +303,11 @@ pub fn read(bytes: &[u8]) -> Result<State, SnapshotError> {
             "virtual address",
             m.virtual_addresses,
             |row: &VirtualAddress| row.key.clone(),
+        )?,
+        released_addresses: table(
+            "virtual address",
+            Vec::from_iter(m.released_addresses),
+            |(address, at)| Ok((parse("address", &address)?, Timestamp(at))),
         )?,
         certificates: table("certificate", m.certificates, |c| {
             let certificate = StoredCertificate::read(c)?;

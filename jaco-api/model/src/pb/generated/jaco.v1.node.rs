@@ -6135,6 +6135,12 @@ pub struct Snapshot {
     /// The settings for updates as JSON; absent if they have never been changed.
     #[prost(bytes = "vec", optional, tag = "89")]
     pub update_settings: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// The time at which each recently freed virtual address was released, in Unix milliseconds.
+    #[prost(btree_map = "string, uint64", tag = "90")]
+    pub released_addresses: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
 }
 /// The setting `traefik_config`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

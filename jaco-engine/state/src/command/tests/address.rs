@@ -226,3 +226,27 @@ fn a_pool_with_addresses_in_use_stays_and_says_whose_they_are() {
     }
     assert_eq!(pool(&mut s, "10.7.0.0/16"), Outcome::Done);
 }
+
+#[test]
+fn a_released_address_is_assigned_again_only_after_an_hour_or_as_the_last_one() {
+    let deploy_and_delete = |s: &mut Scenario| {
+        s.deploy(Stack::new("shop").service("web", "web:1", 1));
+        let address = s.state.virtual_addresses().next().unwrap().address;
+        let delete = DeleteDeployment { deployment: name("shop"), volumes: false };
+        s.run(Command::DeleteDeployment(delete));
+        remove_all(s, "shop");
+        address.to_string()
+    };
+    let mut s = Scenario::new();
+    s.upgrade("0.1.3");
+    assert_eq!(deploy_and_delete(&mut s), "10.242.0.1");
+    assert_eq!(deploy_and_delete(&mut s), "10.242.0.2");
+
+    assert_eq!(pool(&mut s, "10.242.0.0/30"), Outcome::Done);
+    assert_eq!(deploy_and_delete(&mut s), "10.242.0.1");
+
+    assert_eq!(pool(&mut s, "10.242.0.0/24"), Outcome::Done);
+    s.now = s.now.after(std::time::Duration::from_hours(1));
+    assert_eq!(deploy_and_delete(&mut s), "10.242.0.3", "only a release ends the delays");
+    assert_eq!(deploy_and_delete(&mut s), "10.242.0.1");
+}

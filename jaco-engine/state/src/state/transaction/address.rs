@@ -1,23 +1,38 @@
 //! Changes virtual addresses of services: removes those that nothing needs.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use jaco_model::model::{DeploymentName, Replica, VirtualAddress, VirtualAddressKey};
+use jaco_model::model::{DeploymentName, Feature, Replica, VirtualAddress, VirtualAddressKey};
 
 use super::Transaction;
+
+/// The shortest time for which a released address is avoided. Many clients cache an address for
+/// longer than its TTL, and must be refused instead of reaching another service or network.
+const REUSE_DELAY: Duration = Duration::from_hours(1);
 
 impl Transaction<'_> {
     /// Adds a virtual address. No other service may have it.
     pub(crate) fn put_virtual_address(&mut self, row: VirtualAddress) {
         let key = row.key.clone();
+        self.state.released_addresses.remove(&row.address);
         self.state.services_by_address.insert(row.address, key.clone());
         self.state.virtual_addresses.put(key, Arc::new(row));
     }
 
     fn remove_virtual_address(&mut self, key: &VirtualAddressKey) {
-        if let Some(old) = self.state.virtual_addresses.remove(key) {
-            self.state.services_by_address.remove(&old.address);
+        let Some(old) = self.state.virtual_addresses.remove(key) else { return };
+        self.state.services_by_address.remove(&old.address);
+        if !self.state.supports(Feature::AddressReuseDelay) {
+            return;
         }
+
+        let now = self.at();
+        let released = &mut self.state.released_addresses;
+        let expired = released.iter().filter(|(_, at)| now.since(***at) >= REUSE_DELAY);
+        for address in expired.map(|(address, _)| *address).collect::<Vec<_>>() {
+            released.remove(&address);
+        }
+        released.put(old.address, Arc::new(now));
     }
 
     /// Records that another revision is in force, or none: the deployment may need other addresses.
