@@ -153,6 +153,8 @@ impl FakeRuntime {
             digests.iter().map(|digest| format!("sha256:{digest}")).collect();
         let config = json!({
             "created": self.now().to_string(),
+            "os": "linux",
+            "architecture": "amd64",
             "rootfs": {"type": "layers", "diff_ids": diff_ids},
         });
         self.add_image(name);
