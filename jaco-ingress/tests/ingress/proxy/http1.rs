@@ -261,7 +261,8 @@ async fn connections_to_a_replica_are_kept() {
         }
     })
     .await;
-    let site = TestSite::new(route_to(&[address])).await;
+    // Each thread has connections of its own.
+    let site = TestSite::with_limits(route_to(&[address]), |limits| limits.threads = 1).await;
     for _ in 0..20 {
         assert!(site.get("a.test", "/", "").await.ends_with("ok"));
     }
