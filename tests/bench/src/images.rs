@@ -14,6 +14,7 @@ const FIRST_PUSH: Measure = Cost("First push to three hosts (s)");
 const CHANGE: Measure = Cost("One changed line, first response (s)");
 const REMOTE_CHANGE: Measure = Cost("The same with the engine elsewhere (s)");
 const WHOLE_CHANGE: Measure = Cost("One changed line, until every node serves it (s)");
+const WATCHED_CHANGE: Measure = Cost("The same with the default watch of 10 seconds (s)");
 const WRITTEN: Measure = Cost("One changed line, written by all engines (MB)");
 const IMAGE_MEBIBYTES: u32 = 500;
 const CHANGES_PER_ROUND: u8 = 1;
@@ -126,13 +127,17 @@ impl<'a> ImageProject<'a> {
             for (measure, own, peer) in [
                 (CHANGE, own.first, peer.first),
                 (REMOTE_CHANGE, remote.first, peer.first),
-                (WHOLE_CHANGE, own.whole, peer.whole),
                 (WRITTEN, (between - before) as f64 / 1e6, (after - between) as f64 / 1e6),
+                (WHOLE_CHANGE, own.whole, peer.whole),
             ] {
                 samples.add(measure, "JACO", own);
                 samples.add(measure, "Docker Compose", peer);
             }
         }
+
+        self.stack.edit("compose.yml", "{monitor: 1s}", "{}")?;
+        let watched = self.deploy(&cli.on_host(self.developer), &format!("watched {round}"))?;
+        samples.add(WATCHED_CHANGE, "JACO", watched.whole);
         Ok(())
     }
 }
