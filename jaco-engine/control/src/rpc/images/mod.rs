@@ -107,7 +107,7 @@ impl images_server::Images for ImageService {
         } else {
             let (shared, build) = oneshot::channel();
             let loading = images.load_and_share(&incoming, pieces, shared);
-            tokio::try_join!(loading, copies.start_early(build).map(Ok))?;
+            tokio::try_join!(loading, copies.start_early(&incoming.id, build).map(Ok))?;
         }
         let spread = copies.spread().await?;
         waiting::retry_replicas(&membership, &name.to_string()).await;

@@ -34,16 +34,17 @@ pub(super) struct ImageCopies<'a> {
 impl ImageCopies<'_> {
     /// Lets the first members load the image at the same time as this node. They get it under the
     /// name of its `build`, so that its tag moves nowhere if this node's engine refuses it.
-    pub(super) async fn start_early(&self, build: oneshot::Receiver<String>) {
+    pub(super) async fn start_early(&self, id: &str, build: oneshot::Receiver<String>) {
         let Ok(build) = build.await else { return };
         let ImageSearch { found, silent } = self.search().await;
 
-        let mut nodes: Vec<_> = found.into_iter().map(|found| found.node).collect();
-        nodes.truncate(MAX_EARLY_COPIES);
-        if nodes.is_empty() {
-            nodes = self.rank_candidates(&silent);
-            nodes.truncate(MIN_COPIES - 1);
-        }
+        let nodes: Vec<_> = if found.is_empty() {
+            self.rank_candidates(&silent).into_iter().take(MIN_COPIES - 1).collect()
+        } else {
+            // A node that has built the image must not get a tag that no cleanup would remove.
+            let outdated = found.into_iter().filter(|found| found.image.id != id);
+            outdated.map(|found| found.node).take(MAX_EARLY_COPIES).collect()
+        };
 
         let offers = nodes.iter().map(|node| self.request_fetch(node, &build));
         for error in join_all(offers).await.into_iter().filter_map(Result::err) {
