@@ -239,14 +239,13 @@ fn a_released_address_is_assigned_again_only_after_an_hour_or_as_the_last_one() 
     };
     let mut s = Scenario::new();
     s.upgrade("0.1.3");
-    assert_eq!(deploy_and_delete(&mut s), "10.242.0.1");
-    assert_eq!(deploy_and_delete(&mut s), "10.242.0.2");
-
-    assert_eq!(pool(&mut s, "10.242.0.0/30"), Outcome::Done);
-    assert_eq!(deploy_and_delete(&mut s), "10.242.0.1");
+    assert_eq!(pool(&mut s, "10.242.0.0/29"), Outcome::Done);
+    for host in [1, 2, 3, 4, 5, 6, 1] {
+        assert_eq!(deploy_and_delete(&mut s), format!("10.242.0.{host}"));
+    }
 
     assert_eq!(pool(&mut s, "10.242.0.0/24"), Outcome::Done);
     s.now = s.now.after(std::time::Duration::from_hours(1));
-    assert_eq!(deploy_and_delete(&mut s), "10.242.0.3", "only a release ends the delays");
+    assert_eq!(deploy_and_delete(&mut s), "10.242.0.7", "only a release ends the delays");
     assert_eq!(deploy_and_delete(&mut s), "10.242.0.1");
 }
