@@ -72,8 +72,15 @@ pub(crate) fn ten_thousand_replicas_and_a_hundred_readers_stall_nobody_else(
     // No node has the image, so that the test needs no memory for containers.
     let flood =
         fleet.stack(&named("b-many"), &many(10_000, "").replace("busybox:rig", "missing:1"))?;
-    b.run(&["apply", &flood.manifest()])?;
     let idle = count_open_files(pids[1]);
+    b.run(&["apply", &flood.manifest()])?;
+    // Once all of its replicas have failed, the status names the missing image instead.
+    until(Timeout::NORMAL, "the limit to be reported", || {
+        let status = b.run(&["status", "b-many"]).map_err(|error| error.to_string())?.stdout;
+        let is_reported = status.contains("node_replica_limit 500");
+        if is_reported { Ok(()) } else { Err(status.chars().take(2_000).collect()) }
+    })?;
+
     let mut readers = Readers(Vec::new());
     for _ in 0..100 {
         readers.0.push(
@@ -111,8 +118,6 @@ pub(crate) fn ten_thousand_replicas_and_a_hundred_readers_stall_nobody_else(
     let peaks = pids.iter().map(|pid| read_peak_mib(*pid)).collect::<Outcome<Vec<_>>>()?;
     fleet.record("peak memory of the daemons in MiB", format!("{peaks:?}"));
 
-    let status = b.run(&["status", "b-many"])?.stdout;
-    assert!(status.contains("node_replica_limit 500"), "{}", &status[..status.len().min(2_000)]);
     assert!(readers.0.iter_mut().all(|reader| matches!(reader.try_wait(), Ok(None))));
     let began = Instant::now();
     fleet.cli(0).run(&["token", "revoke", "b"])?;
