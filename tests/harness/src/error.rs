@@ -131,6 +131,14 @@ pub enum HarnessError {
         /// The name.
         name: String,
     },
+    /// A host that was named for a test cannot be used.
+    #[error("cannot use {host}: {reason}")]
+    UnsuitableHost {
+        /// The destination for `ssh`.
+        host: String,
+        /// What is wrong, and what to do.
+        reason: String,
+    },
     /// All address blocks for rigs are in use.
     #[error("no free address block for a switch: too many rigs exist")]
     NoFreeBlock,

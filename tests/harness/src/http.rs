@@ -23,6 +23,14 @@ pub fn http_get(url: &str) -> Result<String> {
     fetch(Path::new("/proc/self/ns/net"), ("GET", None), url, "")
 }
 
+/// Posts an empty body to the site `name` from the machine's own network.
+///
+/// # Errors
+/// There is no answer, or it is an error.
+pub fn http_post(name: &str, url: &str) -> Result<String> {
+    fetch(Path::new("/proc/self/ns/net"), ("POST", Some(name)), url, "")
+}
+
 /// Sends a request to `http://address:port/path` from inside a network namespace. Returns the body of a
 /// successful response. The Host header is the address unless `host` is given.
 pub(crate) fn fetch(

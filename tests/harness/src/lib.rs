@@ -4,7 +4,8 @@
 //! End-to-end tests and `cargo xtask rig|demo` use this library. It needs root on Linux with `ip`,
 //! `nsenter`, `unshare`, `dockerd` and `docker`. [`Rig::down`] and dropping a rig remove everything that it
 //! created. The next [`Rig::up`] and [`Rig::sweep`] remove what a killed process has left. The library must
-//! never touch an engine, an interface or a process that it did not start.
+//! never touch an engine, an interface or a process that it did not start, except on the empty hosts
+//! that a user gives to [`SshMachines`].
 
 #![deny(missing_docs)]
 
@@ -28,6 +29,7 @@ mod identity;
 mod image;
 mod image_store;
 mod load;
+mod machine;
 mod node;
 mod pebble;
 mod private_registry;
@@ -60,17 +62,18 @@ pub use engine::{Container, Engine};
 pub use engine_release::EngineRelease;
 pub use error::HarnessError;
 pub use host::{Direction, Host, UPLINK};
-pub use http::http_get;
+pub use http::{http_get, http_post};
 pub use https::{HttpsResponse, https_get};
 pub use image::{busybox_image, busybox_image_with, program_image, shop_image};
 pub use image_store::ImageStore;
 pub use load::{Load, Requests, Target, Targets};
+pub use machine::{BackgroundService, Daemon, Machine, ServiceAction, SshMachines};
 pub use node::{Node, NodeOptions};
 pub use pebble::Pebble;
 pub use private_registry::{PrivateRegistry, RegistryPassword};
 pub use process::{Process, Signal};
 pub use registry::{ReleaseRegistry, SlowRegistry};
-pub use rig::{Rig, RigOptions};
+pub use rig::{Rig, RigOptions, in_parallel};
 pub use shell::{Run, run};
 pub use stack::Stack;
 pub use timeline::{ContainerEvent, EventKind, Timeline, lowest};

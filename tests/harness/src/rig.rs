@@ -274,8 +274,11 @@ impl Drop for Rig {
     }
 }
 
-/// Runs `work` for all hosts at the same time. Returns the first error.
-fn in_parallel<H: Send>(
+/// Runs `work` for all hosts at the same time.
+///
+/// # Errors
+/// The first error of the work.
+pub fn in_parallel<H: Send>(
     hosts: impl IntoIterator<Item = H>,
     work: impl Fn(H) -> Result<()> + Sync,
 ) -> Result<()> {

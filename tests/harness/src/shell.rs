@@ -26,18 +26,7 @@ pub trait Run {
 impl Run for Command {
     fn text(&mut self) -> Result<String> {
         let output = self.everything()?;
-        if output.status.success() {
-            return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
-        }
-        Err(HarnessError::Command {
-            line: line(self),
-            status: output.status.to_string(),
-            output: [output.stdout, output.stderr]
-                .iter()
-                .map(|bytes| String::from_utf8_lossy(bytes).trim_end().to_owned())
-                .collect::<Vec<_>>()
-                .join("\n"),
-        })
+        check_output(self, output)
     }
 
     fn everything(&mut self) -> Result<Output> {
@@ -51,6 +40,20 @@ impl Run for Command {
 /// The program cannot be started or fails.
 pub fn run<S: AsRef<OsStr>>(program: &str, arguments: &[S]) -> Result<String> {
     Command::new(program).args(arguments).text()
+}
+
+/// Returns the standard output of a command that has succeeded.
+pub(crate) fn check_output(command: &Command, output: Output) -> Result<String> {
+    if output.status.success() {
+        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+    }
+    Err(HarnessError::Command {
+        line: line(command),
+        status: output.status.to_string(),
+        output: [output.stdout, output.stderr]
+            .map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned())
+            .join("\n"),
+    })
 }
 
 pub(crate) fn start_error(command: &Command, source: io::Error) -> HarnessError {

@@ -20,6 +20,7 @@ use crate::{
     registry, run, until,
 };
 
+pub(crate) use network::TABLE as FAULT_TABLE;
 pub use network::{Direction, UPLINK};
 pub(crate) use record::HostRecord;
 pub(crate) use removal::{remove, remove_link};

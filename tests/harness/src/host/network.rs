@@ -6,7 +6,7 @@ use super::Host;
 use crate::{HarnessError, Result, Run, run};
 
 /// The nftables table for these faults. The tables of the host stay unchanged.
-const TABLE: &str = "inet jaco_rig";
+pub(crate) const TABLE: &str = "inet jaco_rig";
 /// The name of a host's connection to the switch after [`Host::hide_uplink`].
 pub const UPLINK: &str = "veth-uplink";
 
