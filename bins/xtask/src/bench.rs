@@ -2,10 +2,12 @@
 
 mod comparisons;
 mod page;
+mod replicas;
 
 use clap::{Args, Subcommand, value_parser};
 use jaco_bench::{compare_backup_memory, compare_backups};
 
+use self::replicas::ReplicaOptions;
 use crate::{
     error::{Result, TaskError},
     machine::{cargo, is_root, run},
@@ -35,9 +37,9 @@ enum Comparison {
     },
     /// Deploys a large image and small changes: JACO, a registry and Docker Compose.
     Images,
-    /// Starts and updates thirty replicas, and loses a host: JACO, Swarm, Nomad, Compose and bare engines.
+    /// Starts and updates thirty replicas, and loses a host: JACO, Swarm, Nomad, Kubernetes, Compose and bare engines.
     #[command(alias = "swarm")]
-    Replicas,
+    Replicas(ReplicaOptions),
     /// Starts five services, beside Docker Compose, and measures the idle daemon.
     Startup,
     /// Measures clusters of 5 and of 50 nodes.
@@ -48,8 +50,12 @@ enum Comparison {
     Volumes,
     /// Backups and restores of a volume, beside restic.
     Backups,
-    /// Memory for the backup and restore of a million files, beside restic.
-    BackupMemory,
+    /// Memory for the backup and restore of 200,000 files, beside restic.
+    BackupMemory {
+        /// Uses a million files, which takes up to half an hour for each round.
+        #[arg(long)]
+        million: bool,
+    },
     /// Measures the recording of usage.
     Monitoring,
     /// Compares HTTP proxies: JACO, HAProxy, nginx and Caddy.
@@ -70,12 +76,12 @@ impl Bench {
         let all = vec![
             Images,
             Startup,
-            Replicas,
+            Replicas(ReplicaOptions::default()),
             Scale,
             Failover,
             Volumes,
             Backups,
-            BackupMemory,
+            BackupMemory { million: false },
             Monitoring,
             Ingress,
             Names,
@@ -90,16 +96,22 @@ impl Bench {
             let (name, results) = match comparison {
                 Code { arguments } => return bench_code(&arguments),
                 Names => ("names", comparisons::names(rounds)?),
+                Replicas(options) if !options.is_published() => {
+                    say::data(&page::render_table(&options.compare(rounds)?.samples));
+                    continue;
+                }
                 _ if !is_root() => return Err(TaskError::NotRoot { what: "the comparison" }),
                 Images => ("images", comparisons::images(rounds)?),
-                Replicas => ("replicas", comparisons::replicas(rounds)?),
+                Replicas(options) => ("replicas", options.compare(rounds)?),
                 Startup => ("startup", comparisons::startup(rounds)?),
                 Scale => ("scale", comparisons::scale(rounds)?),
                 Failover => ("failover", comparisons::failover(rounds)?),
                 Volumes => ("volumes", comparisons::volumes(rounds)?),
                 Backups => ("backups", comparisons::backups(compare_backups, rounds)?),
-                BackupMemory => {
-                    ("backup-memory", comparisons::backups(compare_backup_memory, rounds)?)
+                BackupMemory { million } => {
+                    let compare =
+                        |cluster: &mut _, rounds| compare_backup_memory(cluster, rounds, million);
+                    ("backup-memory", comparisons::backups(compare, rounds)?)
                 }
                 Monitoring => ("monitoring", comparisons::monitoring(rounds)?),
                 Ingress => ("ingress", comparisons::ingress(rounds, seconds)?),

@@ -23,6 +23,7 @@ mod rig;
 mod say;
 mod setup;
 mod steps;
+mod testbed;
 mod tests;
 mod unpacked_engine;
 mod vm;

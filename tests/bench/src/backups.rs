@@ -1,4 +1,4 @@
-//! Compares backups and restores with restic: of 2 GiB, after changes, and of a million files.
+//! Compares backups and restores with restic: of 2 GiB, after changes, and of many small files.
 
 use std::{
     path::Path,
@@ -44,18 +44,19 @@ pub fn compare_backups(cluster: &mut Cluster, rounds: u8) -> Result<Samples> {
     Ok(bench.samples)
 }
 
-/// Measures a formed cluster of one node with a million small files.
+/// Measures a formed cluster of one node with 200,000 small files, or a million in the long form.
 ///
 /// # Errors
 /// Fails if a backup or a restore does.
-pub fn compare_backup_memory(cluster: &mut Cluster, rounds: u8) -> Result<Samples> {
+pub fn compare_backup_memory(cluster: &mut Cluster, rounds: u8, is_long: bool) -> Result<Samples> {
+    let (thousands, measure) = match is_long {
+        true => (1000, "Memory for a backup of a million files (MiB)"),
+        false => (200, "Memory for a backup of 200,000 files (MiB)"),
+    };
     let mut bench = BackupBench::new(cluster);
     for _ in 0..rounds {
-        bench.prepare("true", 1000)?;
-        bench.add(
-            "Memory for a backup of a million files (MiB)",
-            bench.back_up()?.map(|cost| cost.memory),
-        );
+        bench.prepare("true", thousands)?;
+        bench.add(measure, bench.back_up()?.map(|cost| cost.memory));
         bench.add("Memory for their restore (MiB)", bench.restore()?.map(|cost| cost.memory));
     }
     Ok(bench.samples)
@@ -124,7 +125,7 @@ impl<'a> BackupBench<'a> {
             ])
         };
         if !self.volume.is_empty() {
-            cli.command(&["delete", "shop", "--volumes", "--wait"]).text()?;
+            cli.command(&["delete", "shop", "--volumes", "--purge", "--wait"]).text()?;
         }
         run("rm", &["-rf", &self.path("")])?;
         self.restic(&["init"]).text()?;

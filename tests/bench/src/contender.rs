@@ -1,6 +1,6 @@
 //! The orchestrators that the benchmark compares.
 
-use jaco_harness::{Result, Rig};
+use jaco_harness::{Machine, Result};
 
 /// A container orchestrator for many hosts.
 pub trait Contender {
@@ -11,45 +11,41 @@ pub trait Contender {
     ///
     /// # Errors
     /// Fails if the cluster does not form.
-    fn form(&mut self, rig: &Rig) -> Result<()>;
+    fn form(&mut self, machines: &[Machine]) -> Result<()>;
 
     /// Requests this many replicas of an image that every host has, in a network of the orchestrator.
     /// Returns as soon as the request is accepted.
     ///
     /// # Errors
     /// Fails if the request is refused.
-    fn deploy(&mut self, rig: &Rig, replicas: usize) -> Result<()>;
+    fn deploy(&mut self, machines: &[Machine], replicas: usize) -> Result<()>;
 
-    /// Requests a rolling update that gives the containers the label `updated`: three replicas at a time, the new ones first,
+    /// Requests a rolling update that adds the argument `updated` to the command: three replicas at a time, the new ones first,
     /// monitored for 100 ms. Returns as soon as the request is accepted.
     ///
     /// # Errors
     /// Fails if the request is refused.
-    fn update(&mut self, rig: &Rig) -> Result<()>;
+    fn update(&mut self, machines: &[Machine]) -> Result<()>;
 
-    /// Returns the label that the containers of the service have.
-    fn label(&self) -> &'static str;
+    /// Returns a pattern for the names of its processes on a host, with those of its engine.
+    fn programs(&self) -> &'static str;
 
     /// Returns the index of a host that can fail without a leader election.
     ///
     /// # Errors
     /// Fails if the leader is unknown.
-    fn choose_follower(&self, rig: &Rig) -> Result<usize>;
+    fn choose_follower(&self, machines: &[Machine]) -> Result<usize>;
 
-    /// Waits until every host is a working member of the cluster again.
-    ///
-    /// # Errors
-    /// Fails if a host does not get ready in time.
-    fn wait_ready(&self, rig: &Rig) -> Result<()>;
-
-    /// Removes the service and the cluster.
+    /// Ends the cluster, even if it has not formed. The caller removes what is left in Docker.
     ///
     /// # Errors
     /// Fails if something cannot be removed.
-    fn remove(&mut self, rig: &Rig) -> Result<()>;
+    fn remove(&mut self, machines: &[Machine]) -> Result<()>;
 }
 
 /// The shell script of a replica. It does nothing and stops at once on SIGTERM.
 pub(crate) const SCRIPT: &str = "trap 'exit 0' TERM; sleep 86400 & wait $!";
+/// The name of the script, by which the observer finds a replica among the processes.
+pub(crate) const MARK: &str = "bench-replica";
 /// The image of a replica.
 pub(crate) const IMAGE: &str = "busybox:rig";

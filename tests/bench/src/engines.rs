@@ -6,12 +6,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use jaco_harness::{Result, Rig, Run as _, Stack};
+use jaco_harness::{Machine, Result, Rig, Run as _, Stack};
 use serde_json::json;
 
 use crate::{
-    contender::{IMAGE, SCRIPT},
-    race::wait,
+    contender::{IMAGE, MARK, SCRIPT},
+    observer::{Version, wait_for_replicas},
 };
 
 /// Starts all containers concurrently through the APIs of the engines, and returns the time until they run.
@@ -22,7 +22,7 @@ pub fn start_with_engines(rig: &Rig, replicas: usize) -> Result<Duration> {
     for host in rig.hosts() {
         host.engine().docker(&["network", "create", "bench"])?;
     }
-    let body = json!({"Image": IMAGE, "Cmd": ["sh", "-c", SCRIPT], "Labels": {"bench": ""}, "HostConfig": {"NetworkMode": "bench"}});
+    let body = json!({"Image": IMAGE, "Cmd": ["sh", "-c", SCRIPT, MARK], "HostConfig": {"NetworkMode": "bench"}});
     let start = |(number, host): (usize, &jaco_harness::Host)| {
         let url = host.engine().url();
         let mut curl = Command::new("curl");
@@ -40,7 +40,7 @@ pub fn start_with_engines(rig: &Rig, replicas: usize) -> Result<Duration> {
 /// # Errors
 /// Fails if they do not run in time.
 pub fn start_with_compose(rig: &Rig, mut compose: Command, replicas: usize) -> Result<Duration> {
-    let service = json!({"image": IMAGE, "command": ["sh", "-c", SCRIPT.replace('$', "$$")], "labels": ["bench"], "scale": replicas});
+    let service = json!({"image": IMAGE, "command": ["sh", "-c", SCRIPT.replace('$', "$$"), MARK], "scale": replicas});
     let stack = Stack::write(
         rig.directory().join("compose"),
         "",
@@ -55,12 +55,12 @@ pub fn start_with_compose(rig: &Rig, mut compose: Command, replicas: usize) -> R
 
 fn time(rig: &Rig, commands: Vec<Command>, replicas: usize) -> Result<Duration> {
     let began = Instant::now();
-    let hosts = Vec::from_iter(0..rig.hosts().len());
+    let machines: Vec<_> = rig.hosts().iter().map(Machine::from).collect();
     let took = thread::scope(|scope| {
         for mut command in commands {
             scope.spawn(move || command.text());
         }
-        wait(rig, &hosts, "bench", replicas).map(|()| began.elapsed())
+        wait_for_replicas(&machines, Version::First, replicas).map(|()| began.elapsed())
     });
     rig.hosts().iter().for_each(|host| host.engine().remove_everything());
     took

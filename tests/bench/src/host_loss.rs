@@ -50,7 +50,14 @@ pub fn lose_host(cluster: &Cluster) -> Result<[Requests; 3]> {
     }
     let loads = targets.each_ref().map(|targets| Load::start(PER_SECOND, targets));
     rig.host(2).cut()?;
-    crate::race::wait(rig, &[0, 1], "jaco.service=web", 2)?;
+    until(Timeout::LONG, "both replicas to run on the other hosts", || {
+        let mut running = 0;
+        for host in &rig.hosts()[..2] {
+            let ids = host.engine().docker(&["ps", "-q", "--filter=label=jaco.service=web"]);
+            running += ids.map_err(|error| error.to_string())?.lines().count();
+        }
+        if running >= 2 { Ok(()) } else { Err(format!("{running} run")) }
+    })?;
     let requests = loads.map(Load::finish);
     rig.host(2).heal()?;
     cluster.wait_ready(Timeout::LONG)?;

@@ -3,38 +3,34 @@
 //! Nomad has no network between hosts, so containers join a bridge of their engine. It cannot start a replica before it stops
 //! the old one without canaries, so its update stops first.
 
-use std::fs;
-
-use jaco_harness::{Host, Process, Result, Rig, Run as _, Timeout, until};
+use jaco_harness::{BackgroundService, Machine, Result, ServiceAction, Timeout, until};
 
 use crate::{
     Contender,
-    contender::{IMAGE, SCRIPT},
-    ingress::write,
+    contender::{IMAGE, MARK, SCRIPT},
 };
 
 /// A cluster of Nomad agents.
 #[derive(Debug, Default)]
 pub struct Nomad {
-    agents: Vec<Process>,
+    agents: Vec<BackgroundService>,
     replicas: usize,
 }
 
-fn nomad(rig: &Rig, arguments: &[&str]) -> Result<String> {
-    rig.host(0).command("nomad").args(arguments).text()
+fn nomad(machines: &[Machine], arguments: &[&str]) -> Result<String> {
+    machines[0].run(&[&["bin/nomad"], arguments].concat())
 }
 
 /// Returns a configuration that calls neither Nomad's makers nor the metadata services of clouds.
-fn render_config(rig: &Rig, host: &Host) -> String {
-    let name = host.name();
+fn render_config(machines: &[Machine], host: &Machine) -> String {
     let address = host.address();
-    let engine = host.engine().url();
-    let directory = host.directory().display();
-    let hosts = rig.hosts().len();
-    let first = rig.host(0).address();
+    let engine = host.engine_url();
+    let directory = host.path("nomad");
+    let hosts = machines.len();
+    let first = machines[0].address();
     format!(
-        r#"name = "{name}"
-data_dir = "{directory}/nomad"
+        r#"name = "{address}"
+data_dir = "{directory}"
 disable_update_check = true
 advertise {{ http = "{address}" rpc = "{address}" serf = "{address}" }}
 consul {{ auto_advertise = false server_auto_join = false client_auto_join = false }}
@@ -63,8 +59,8 @@ plugin "docker" {{
 }
 
 impl Nomad {
-    fn run_job(&self, rig: &Rig, label: &str) -> Result<()> {
-        let file = rig.directory().join("bench.nomad");
+    fn run_job(&self, machines: &[Machine], arguments: &[&str]) -> Result<()> {
+        let command = [&["sh", "-c", SCRIPT, MARK], arguments].concat();
         let replicas = self.replicas;
         let job = format!(
             r#"job "bench" {{
@@ -86,17 +82,16 @@ impl Nomad {
       }}
       config {{
         image = "{IMAGE}"
-        args = ["sh", "-c", "{SCRIPT}"]
+        args = {command:?}
         network_mode = "bench"
-        labels = {{ {label} = "" }}
       }}
     }}
   }}
 }}
 "#
         );
-        write(&file, &job)?;
-        nomad(rig, &["job", "run", "-detach", &file.to_string_lossy()]).map(drop)
+        machines[0].write("bench.nomad", &job)?;
+        nomad(machines, &["job", "run", "-detach", "bench.nomad"]).map(drop)
     }
 }
 
@@ -105,54 +100,47 @@ impl Contender for Nomad {
         "Nomad"
     }
 
-    fn form(&mut self, rig: &Rig) -> Result<()> {
-        for host in rig.hosts() {
-            // It exists from the second round on.
-            let _ = fs::remove_dir_all(host.directory().join("nomad"));
-            host.engine().docker(&["network", "create", "bench"])?;
-            let config = host.directory().join("nomad.hcl");
-            write(&config, &render_config(rig, host))?;
+    fn form(&mut self, machines: &[Machine]) -> Result<()> {
+        for host in machines {
+            host.provide("nomad")?;
+            host.run_script("rm -rf nomad; docker network create bench")?;
+            host.write("nomad.hcl", &render_config(machines, host))?;
             // The mounts of its tasks go away with its own mount namespace.
-            let mut agent = host.command("unshare");
-            agent.args(["-m", "nomad", "agent", "-config"]).arg(config);
-            self.agents.push(Process::start(&mut agent, &host.directory().join("nomad.log"))?);
+            let command = ["unshare", "-m", "bin/nomad", "agent", "-config", "nomad.hcl"];
+            let agent = BackgroundService::define(host, "nomad", &command)?;
+            agent.control(ServiceAction::Start)?;
+            self.agents.push(agent);
         }
-        self.wait_ready(rig)
+
+        until(Timeout::LONG, "every Nomad client to be ready", || {
+            let list = nomad(machines, &["node", "status"])
+                .map_err(|error| format!("{error}\n{}", self.agents[0].tail()))?;
+            if list.matches(" ready").count() == machines.len() { Ok(()) } else { Err(list) }
+        })
     }
 
-    fn deploy(&mut self, rig: &Rig, replicas: usize) -> Result<()> {
+    fn deploy(&mut self, machines: &[Machine], replicas: usize) -> Result<()> {
         self.replicas = replicas;
-        self.run_job(rig, "first")
+        self.run_job(machines, &[])
     }
 
-    fn update(&mut self, rig: &Rig) -> Result<()> {
-        self.run_job(rig, "updated")
+    fn update(&mut self, machines: &[Machine]) -> Result<()> {
+        self.run_job(machines, &["updated"])
     }
 
-    fn label(&self) -> &'static str {
-        "com.hashicorp.nomad.alloc_id"
+    fn programs(&self) -> &'static str {
+        "nomad|dockerd|containerd"
     }
 
-    fn choose_follower(&self, rig: &Rig) -> Result<usize> {
-        let leader = nomad(rig, &["operator", "api", "/v1/status/leader"])?;
-        Ok(rig
-            .hosts()
+    fn choose_follower(&self, machines: &[Machine]) -> Result<usize> {
+        let leader = nomad(machines, &["operator", "api", "/v1/status/leader"])?;
+        Ok(machines
             .iter()
             .rposition(|host| !leader.contains(&format!("{}:", host.address())))
             .unwrap_or(0))
     }
 
-    fn wait_ready(&self, rig: &Rig) -> Result<()> {
-        until(Timeout::LONG, "every Nomad client to be ready", || {
-            let list = nomad(rig, &["node", "status"])
-                .map_err(|error| format!("{error}\n{}", self.agents[0].tail(10)))?;
-            if list.matches(" ready").count() == rig.hosts().len() { Ok(()) } else { Err(list) }
-        })
-    }
-
-    fn remove(&mut self, rig: &Rig) -> Result<()> {
-        self.agents.drain(..).try_for_each(|mut agent| agent.kill())?;
-        rig.hosts().iter().for_each(|host| host.engine().remove_everything());
-        Ok(())
+    fn remove(&mut self, _: &[Machine]) -> Result<()> {
+        self.agents.drain(..).try_for_each(|agent| agent.control(ServiceAction::Kill))
     }
 }

@@ -1,13 +1,14 @@
-//! Measures the times of one contender. The observer queries only the container engines.
+//! Takes one contender through a start, an update and the loss of a host.
 
-use std::{
-    thread,
-    time::{Duration, Instant},
+use std::time::{Duration, Instant};
+
+use jaco_harness::{Machine, Result, in_parallel};
+
+use crate::{
+    Contender,
+    observer::{IdleCost, Version, measure_idle, wait_for_replicas},
+    usage::observe,
 };
-
-use jaco_harness::{Engine, Result, Rig, Timeout, until};
-
-use crate::Contender;
 
 /// The pause between two measurements.
 const SETTLING_TIME: Duration = Duration::from_secs(5);
@@ -21,67 +22,49 @@ pub struct Times {
     pub update: Duration,
     /// From the loss of a host until all replicas run on the other hosts.
     pub recovery: Duration,
-}
-
-/// Counts the running containers on these hosts.
-fn running(rig: &Rig, hosts: &[usize], label: &str) -> usize {
-    let engines: Vec<Engine> = hosts.iter().map(|n| rig.host(*n).engine().clone()).collect();
-    let filter = format!("label={label}");
-    // The engines are queried in parallel: one after the other would take as long as the measured times.
-    thread::scope(|scope| {
-        let ask = |engine: &Engine| {
-            let list = engine.docker(&["ps", "-q", "--filter", &filter]).unwrap_or_default();
-            list.lines().count()
-        };
-        let asked: Vec<_> = engines.iter().map(|engine| scope.spawn(move || ask(engine))).collect();
-        asked.into_iter().map(|count| count.join().unwrap_or(0)).sum()
-    })
-}
-
-pub(crate) fn wait(rig: &Rig, hosts: &[usize], label: &str, replicas: usize) -> Result<()> {
-    let what = format!("{replicas} containers on {} hosts", hosts.len());
-    until(Timeout::LONG, &what, || match running(rig, hosts, label) {
-        count if count >= replicas => Ok(()),
-        count => Err(format!("{count} run")),
-    })
+    /// The cost of the cluster while the replicas run.
+    pub idle: IdleCost,
 }
 
 /// Forms a cluster, starts and updates replicas, disconnects a host, and removes everything.
 ///
 /// # Errors
 /// Fails if the contender refuses a request or is not ready in time.
-#[expect(clippy::disallowed_methods, reason = "the pauses separate measurements")]
-pub fn race(contender: &mut dyn Contender, rig: &Rig, replicas: usize) -> Result<Times> {
-    contender.form(rig)?;
-    let all: Vec<usize> = (0..rig.hosts().len()).collect();
+pub fn race(contender: &mut dyn Contender, machines: &[Machine], replicas: usize) -> Result<Times> {
+    let measured = measure(contender, machines, replicas);
+    let removed = contender.remove(machines);
+    let times = measured?;
+    removed?;
+    in_parallel(machines, Machine::clear)?;
+    Ok(times)
+}
+
+fn measure(contender: &mut dyn Contender, machines: &[Machine], replicas: usize) -> Result<Times> {
+    contender.form(machines)?;
+    observe(SETTLING_TIME);
     let asked = Instant::now();
-    contender.deploy(rig, replicas)?;
-    wait(rig, &all, contender.label(), replicas)?;
+    contender.deploy(machines, replicas)?;
+    wait_for_replicas(machines, Version::First, replicas)?;
     let start = asked.elapsed();
 
-    // Both contenders must have noticed that their replicas run.
-    thread::sleep(SETTLING_TIME);
-    let asked = Instant::now();
-    contender.update(rig)?;
-    wait(rig, &all, "updated", replicas)?;
-    until(Timeout::LONG, "the old containers to stop", || {
-        match running(rig, &all, contender.label()) {
-            count if count == replicas => Ok(()),
-            count => Err(format!("{count} run")),
-        }
-    })?;
-    let update = asked.elapsed();
-    thread::sleep(SETTLING_TIME);
+    // The contender must have noticed that its replicas run.
+    observe(SETTLING_TIME);
+    let idle = measure_idle(machines, contender.programs())?;
 
-    let lost = contender.choose_follower(rig)?;
-    let rest: Vec<usize> = all.into_iter().filter(|n| *n != lost).collect();
+    let asked = Instant::now();
+    contender.update(machines)?;
+    wait_for_replicas(machines, Version::Updated, replicas)?;
+    wait_for_replicas(machines, Version::First, 0)?;
+    let update = asked.elapsed();
+    observe(SETTLING_TIME);
+
+    let mut rest = machines.to_vec();
+    let lost = rest.remove(contender.choose_follower(machines)?);
     let cut = Instant::now();
-    rig.host(lost).cut()?;
-    let recovered = wait(rig, &rest, contender.label(), replicas);
+    lost.drop_packets(&rest, 100)?;
+    let recovered = wait_for_replicas(&rest, Version::Updated, replicas);
     let recovery = cut.elapsed();
-    rig.host(lost).heal()?;
+    lost.heal()?;
     recovered?;
-    contender.wait_ready(rig)?;
-    contender.remove(rig)?;
-    Ok(Times { start, update, recovery })
+    Ok(Times { start, update, recovery, idle })
 }

@@ -25,7 +25,9 @@ impl Samples {
     /// Lists the measures in the order of their first values.
     #[must_use]
     pub fn measures(&self) -> Vec<Measure> {
-        self.0.iter().filter(|(_, name, _)| *name == "JACO").map(|(measure, ..)| *measure).collect()
+        let is_first = |measure, name| self.programs(measure)[0].0 == name;
+        let firsts = self.0.iter().filter(|(measure, name, _)| is_first(*measure, *name));
+        firsts.map(|(measure, ..)| *measure).collect()
     }
 
     /// Lists the programs of a measure with their values, JACO first.

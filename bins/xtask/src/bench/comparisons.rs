@@ -3,11 +3,10 @@
 use std::{env, fs, path::PathBuf};
 
 use jaco_bench::{
-    Cable, Contender, Jaco, JacoMesh,
+    Cable, JacoMesh,
     Measure::{Cost, Rate},
-    NameServer, Nomad, Samples, Swarm, Traffic, Tunnel, WireguardGo, compare_images,
-    compare_proxies, compare_startup, compare_volumes, lose_host, measure_monitoring,
-    measure_scale, race, start_with_compose, start_with_engines, throughput,
+    NameServer, Samples, Traffic, Tunnel, WireguardGo, compare_images, compare_proxies,
+    compare_startup, compare_volumes, lose_host, measure_monitoring, measure_scale, throughput,
 };
 use jaco_harness::{Cluster, EngineRelease, NodeOptions, Rig, RigOptions};
 
@@ -15,12 +14,10 @@ use crate::{
     build::{self, BuildKind},
     compare::compose_program::ComposeProgram,
     error::{Result, file_error},
-    machine::{cargo, has, run, target},
+    machine::{cargo, run, target},
     rig::load_images,
-    say, setup,
+    setup,
 };
-
-const REPLICAS: usize = 30;
 
 /// The results of a comparison.
 pub(super) struct Results {
@@ -75,48 +72,6 @@ pub(super) fn images(rounds: u8) -> Result<Results> {
     Ok(Results { samples, peers })
 }
 
-pub(super) fn replicas(rounds: u8) -> Result<Results> {
-    setup::install_all(&[("curl", "curl")])?;
-    let compose = ComposeProgram::find()?;
-    let (cluster, engine) = start_hosts(3)?;
-    let rig = cluster.rig();
-
-    let mut peers = vec![format!("Compose {}", compose.version), engine];
-    let mut contenders: Vec<Box<dyn Contender>> =
-        vec![Box::new(Jaco::new(cluster.binaries().clone())), Box::new(Swarm::default())];
-    if has("nomad") {
-        let version = jaco_harness::run("nomad", &["version"])?;
-        if let Some(first_line) = version.lines().next() {
-            peers.push(first_line.to_owned());
-        }
-        contenders.push(Box::new(Nomad::default()));
-    } else {
-        say::loud("Skipping Nomad, which is not in PATH; conda-forge has it");
-    }
-
-    let start = Cost("30 replicas start (s)");
-    let update = Cost("30 replicas are updated, three at a time (s)");
-    let recovery = Cost("A host is cut off, until 30 replicas run again (s)");
-    let mut samples = Samples::default();
-    for _ in 0..rounds {
-        for contender in &mut contenders {
-            let name = contender.name();
-            let times = race(contender.as_mut(), rig, REPLICAS)?;
-            say::note(&format!("{name}: {times:.1?}"));
-            samples.add(start, name, times.start.as_secs_f64());
-            samples.add(update, name, times.update.as_secs_f64());
-            samples.add(recovery, name, times.recovery.as_secs_f64());
-        }
-
-        // These two orchestrate nothing, so only their start is compared.
-        let with_compose = start_with_compose(rig, compose.command(), REPLICAS)?;
-        samples.add(start, "Docker Compose", with_compose.as_secs_f64());
-        let with_engines = start_with_engines(rig, REPLICAS)?;
-        samples.add(start, "bare engines", with_engines.as_secs_f64());
-    }
-    Ok(Results { samples, peers })
-}
-
 pub(super) fn startup(rounds: u8) -> Result<Results> {
     let compose = ComposeProgram::find()?;
     let (mut cluster, engine) = start_daemons(1)?;
@@ -160,7 +115,7 @@ pub(super) fn volumes(rounds: u8) -> Result<Results> {
 }
 
 pub(super) fn backups(
-    compare: fn(&mut Cluster, u8) -> jaco_harness::Result<Samples>,
+    compare: impl FnOnce(&mut Cluster, u8) -> jaco_harness::Result<Samples>,
     rounds: u8,
 ) -> Result<Results> {
     install(&[("restic", "restic")])?;

@@ -83,7 +83,7 @@ fn summarize(values: &[f64]) -> String {
 }
 
 /// Formats a row for JACO in each measure, and below it a row for each other program.
-fn render_table(samples: &Samples) -> String {
+pub(super) fn render_table(samples: &Samples) -> String {
     let is_repeated = |measure| samples.programs(measure)[0].1.len() > 1;
     let is_any_repeated = samples.measures().into_iter().any(is_repeated);
     let result = if is_any_repeated { "Median (range)" } else { "Single run" };
@@ -93,9 +93,9 @@ fn render_table(samples: &Samples) -> String {
     for measure in samples.measures() {
         let (Measure::Rate(title) | Measure::Cost(title)) = measure;
         let programs = samples.programs(measure);
-        // JACO is always the first program.
-        let (_, own_values) = programs[0];
-        let _ = writeln!(table, "| {title} | JACO | {} | |", summarize(own_values));
+        // JACO is the first program, unless it was left out.
+        let (first, own_values) = programs[0];
+        let _ = writeln!(table, "| {title} | {first} | {} | |", summarize(own_values));
 
         // A factor above 1 is an advantage: a higher rate, or a lower cost.
         let factor = |(own, other): (&f64, &f64)| match measure {
