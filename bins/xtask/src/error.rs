@@ -46,6 +46,8 @@ pub(crate) enum TaskError {
     Rpm(#[source] Box<dyn std::error::Error + Send + Sync>),
     #[error(transparent)]
     Rig(#[from] HarnessError),
+    #[error(transparent)]
+    Soak(#[from] jaco_soak::SoakError),
 }
 
 impl From<rpm::Error> for TaskError {

@@ -22,6 +22,7 @@ mod released;
 mod rig;
 mod say;
 mod setup;
+mod soak;
 mod steps;
 mod testbed;
 mod tests;
@@ -49,6 +50,8 @@ enum Command {
     Demo(demo::Demo),
     /// Runs a tier of tests, and reports what it left out.
     Test(tests::Test),
+    /// Runs a database for hours under a random operator and random faults, or under power cuts.
+    Soak(soak::SoakOptions),
     /// Runs every check, including those that take hours.
     ReleaseCheck,
     /// Checks or extends the list of the public items of all releases.
@@ -81,6 +84,7 @@ fn main() -> ExitCode {
         Command::Images => images::build_and_list(),
         Command::Demo(demo) => demo.run(),
         Command::Test(test) => test.run(),
+        Command::Soak(soak) => soak.run(),
         Command::ReleaseCheck => release_check::run_all(),
         Command::Released(released) => released.run(),
         Command::Rig(rig) => rig.run(),

@@ -19,8 +19,11 @@ const DIRECTORIES: &[&str] = &[
     "bins/jaco/src",
     "bins/xtask/src/vm",
     "packaging",
+    "tests/bench/src",
     "tests/e2e/tests/rig",
     "tests/harness/src/host",
+    "tests/harness/src/machine",
+    "tests/soak/src",
 ];
 
 pub(super) fn check() -> Result<()> {

@@ -1,0 +1,172 @@
+//! Checks after each round that the database, its copies and the daemons are as promised.
+
+use std::{collections::BTreeSet, time::SystemTime};
+
+use serde_json::Value;
+
+use crate::{
+    Result, SoakError,
+    ledger::{Period, parse_announced_loss},
+    report::{Report, format_time},
+    site::{Site, insist},
+};
+
+/// A copy of the ledger's volume.
+#[derive(Debug)]
+pub(crate) struct ListedCopy {
+    pub(crate) id: String,
+    role: String,
+    pub(crate) taken_at: Option<SystemTime>,
+    expires: bool,
+}
+
+impl ListedCopy {
+    pub(crate) fn is_standing(&self) -> bool {
+        self.role == "standing"
+    }
+}
+
+pub(crate) fn list_copies(site: &Site) -> Result<Vec<ListedCopy>> {
+    let read = |row: &Value| {
+        Some(ListedCopy {
+            id: row["id"].as_str()?.to_owned(),
+            role: row["role"].as_str()?.to_owned(),
+            taken_at: row["taken_at"].as_str().map(humantime::parse_rfc3339).transpose().ok()?,
+            expires: !row["expires_at"].is_null(),
+        })
+    };
+    let rows = site.list("volume copies")?;
+    let own = rows.iter().filter(|row| row["volumes"].to_string().contains("\"ledger/data\""));
+    own.map(|row| read(row).ok_or_else(|| SoakError::Output(row.to_string()))).collect()
+}
+
+pub(crate) fn expect_none_missing(missing: &BTreeSet<u64>, place: &str) -> Result<()> {
+    let Some((first, last)) = missing.first().zip(missing.last()) else { return Ok(()) };
+    let count = missing.len();
+    Err(SoakError::Lost(format!("{place} lacks {count} acknowledged writes, {first} to {last}")))
+}
+
+pub(crate) fn check_daemons(site: &Site) -> Result<()> {
+    for node in &site.nodes {
+        let panic = node.machine.run_script("grep -a -m1 -A3 'panicked at' jacod.log || true")?;
+        if !panic.is_empty() || node.service.find_pid()?.is_none() {
+            return Err(SoakError::Crash(format!(
+                "{}: {panic}\n{}",
+                node.name,
+                node.service.tail()
+            )));
+        }
+    }
+    Ok(())
+}
+
+pub(crate) struct Auditor<'a> {
+    site: &'a Site,
+    report: &'a Report,
+    /// The copies that the last round has set aside.
+    kept: Vec<ListedCopy>,
+}
+
+impl<'a> Auditor<'a> {
+    pub(crate) fn new(site: &'a Site, report: &'a Report) -> Self {
+        Self { site, report, kept: Vec::new() }
+    }
+
+    /// Checks a settled cluster. `rewound` is the period whose writes the operator has discarded.
+    pub(crate) fn check(&mut self, rewound: Option<Period>) -> Result<()> {
+        check_daemons(self.site)?;
+        self.check_writes(rewound)?;
+        self.check_kept_copies()?;
+
+        let Some(began) = self.site.ledger().find_silent_outage() else { return Ok(()) };
+        let began = format_time(began);
+        Err(SoakError::Outage(format!("most requests failed from {began}, without a problem")))
+    }
+
+    fn check_writes(&self, rewound: Option<Period>) -> Result<()> {
+        let instant = SystemTime::now();
+        let rows = self.site.read_rows("ledger")?;
+        let mut missing = self.site.ledger().find_missing(&rows, instant);
+        if let Some(period) = rewound {
+            let discarded = self.site.ledger().write_off(&mut missing, &period);
+            self.report.count("Writes that the operator discarded".into(), discarded.len() as u64);
+        }
+        if missing.is_empty() {
+            return Ok(());
+        }
+
+        let mut diverged = BTreeSet::new();
+        let failovers = self.site.first().run("audit --type volume_failover -o json")?;
+        for period in failovers.split('"').filter_map(parse_announced_loss) {
+            diverged.extend(self.site.ledger().write_off(&mut missing, &period));
+        }
+        expect_none_missing(&missing, "the database")?;
+
+        self.report.note(&format!("  a failover has lost {} writes, as announced", diverged.len()));
+        self.report.count("Writes lost in announced failovers".into(), diverged.len() as u64);
+        self.find_in_diverged_copies(diverged)
+    }
+
+    /// Checks that the writes that a failover has lost can be recovered as the manual says.
+    fn find_in_diverged_copies(&self, mut missing: BTreeSet<u64>) -> Result<()> {
+        let copies = list_copies(self.site)?;
+        for ListedCopy { id, .. } in copies.iter().filter(|copy| copy.role == "diverged") {
+            self.run(&format!("volume clone ledger/data rescue/data --copy {id}"))?;
+            self.run("apply rescue --wait")?;
+            missing = &missing - &self.site.read_rows("rescue")?;
+            self.run("delete rescue --volumes --purge --wait")?;
+        }
+        expect_none_missing(&missing, "the diverged copy")
+    }
+
+    /// Checks that the copies that were set aside have survived a round, and then removes them.
+    fn check_kept_copies(&mut self) -> Result<()> {
+        let listed = list_copies(self.site)?;
+        for ListedCopy { id, role, expires, .. } in &self.kept {
+            // Such a copy goes with its volume or its node, or is used up by a rollback.
+            if *expires && !listed.iter().any(|copy| copy.id == *id) {
+                continue;
+            }
+
+            let export = format!("volume export ledger/data --copy {id} >copy.tar");
+            let read = self.run(&format!("{export}; tar -tf copy.tar | grep global/pg_control"));
+            read.map_err(|error| SoakError::Lost(format!("the {role} copy {id}: {error}")))?;
+            self.run(&format!("volume remove {id} --purge"))?;
+            self.report.count("Kept copies that were read back".to_owned(), 1);
+        }
+
+        let is_new = |copy: &ListedCopy| {
+            matches!(&*copy.role, "previous" | "diverged")
+                && !self.kept.iter().any(|removed| removed.id == copy.id)
+        };
+        self.kept = listed.into_iter().filter(is_new).collect();
+        Ok(())
+    }
+
+    /// Deletes the files of the kept copies behind the back of JACO, to test the audit.
+    pub(crate) fn plant_deleted_copies(&self) -> Result<()> {
+        for ListedCopy { id, .. } in &self.kept {
+            self.report.note(&format!("  planted: the copy {id} is deleted"));
+            for node in &self.site.nodes {
+                let engine = "$(docker info --format '{{.DockerRootDir}}')";
+                node.machine
+                    .run_script(&format!("rm -rf {engine}/volumes/jaco-copies_*/*/{id}"))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that no critical problem outlasts the faults.
+    pub(crate) fn check_problems_end(&self) -> Result<()> {
+        insist("the critical problems to end", || {
+            let problems = self.site.list("problems")?;
+            let is_open = |row: &&Value| row["critical"] == true && row["recovered_at"].is_null();
+            let open = problems.iter().find(is_open);
+            open.map_or(Ok(()), |problem| Err(SoakError::Output(problem.to_string())))
+        })
+    }
+
+    fn run(&self, arguments: &str) -> Result<String> {
+        insist("a command of the audit", || Ok(self.site.first().run(arguments)?))
+    }
+}
