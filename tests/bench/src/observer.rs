@@ -23,12 +23,10 @@ pub(crate) enum Version {
 
 fn count_replicas(machines: &[Machine], version: Version) -> Result<usize> {
     let pattern = match version {
-        Version::First => format!("{MARK}$"),
-        Version::Updated => format!("{MARK} updated$"),
+        Version::First => format!(r"{MARK}\x00$"),
+        Version::Updated => format!(r"{MARK}\x00updated\x00$"),
     };
-    let script = format!(
-        "shims=$({FIND_OWN} -d, containerd-shim) && pgrep -P $shims -f '{pattern}' || [ $? = 1 ]"
-    );
+    let script = format!("set -- '{pattern}'\n{}", include_str!("list_replicas.sh"));
 
     let count = AtomicUsize::new(0);
     in_parallel(machines, |machine| {
