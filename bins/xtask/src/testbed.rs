@@ -74,7 +74,8 @@ fn start_servers(rig: &mut Rig) -> Result<SshMachines> {
     Command::new("ssh-keygen").args(["-q", "-t", "ed25519", "-N", "", "-f"]).arg(&key).text()?;
     let config = directory.join("ssh_config");
     let settings = format!(
-        "IdentityFile {0}/key\nUserKnownHostsFile {0}/known_hosts\nStrictHostKeyChecking accept-new",
+        "IdentityFile {0}/key\nUserKnownHostsFile {0}/known_hosts\n\
+         StrictHostKeyChecking accept-new",
         directory.display()
     );
     fs::write(&config, settings).map_err(file_error("write", &config))?;
