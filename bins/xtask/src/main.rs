@@ -52,8 +52,8 @@ enum Command {
     Test(tests::Test),
     /// Runs a database for hours under a random operator and random faults, or under power cuts.
     Soak(soak::SoakOptions),
-    /// Runs every check, including those that take hours.
-    ReleaseCheck,
+    /// Runs every check, including those that take hours. Continues an interrupted run.
+    ReleaseCheck(release_check::ReleaseCheck),
     /// Checks or extends the list of the public items of all releases.
     #[command(subcommand)]
     Released(released::Released),
@@ -85,7 +85,7 @@ fn main() -> ExitCode {
         Command::Demo(demo) => demo.run(),
         Command::Test(test) => test.run(),
         Command::Soak(soak) => soak.run(),
-        Command::ReleaseCheck => release_check::run_all(),
+        Command::ReleaseCheck(check) => check.run(),
         Command::Released(released) => released.run(),
         Command::Rig(rig) => rig.run(),
         Command::Vm(vm) => vm.run(),

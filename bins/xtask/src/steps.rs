@@ -2,6 +2,8 @@
 
 use std::time::Instant;
 
+use jaco_harness::PassedChecks;
+
 use crate::{
     error::{Result, TaskError},
     progress::with_reminders,
@@ -15,8 +17,29 @@ pub(crate) struct CheckStep {
     seconds: u64,
 }
 
-/// Runs a step and measures its time.
+/// Runs a step, unless it has passed in an earlier run of `release-check`.
 pub(crate) fn step(name: impl Into<String>, work: impl FnOnce() -> Result<()>) -> CheckStep {
+    resume(&PassedChecks::inherit(), &name.into(), work)
+}
+
+/// Runs a step unless it has passed before, and remembers if it passes.
+pub(crate) fn resume(
+    passed: &PassedChecks,
+    name: &str,
+    work: impl FnOnce() -> Result<()>,
+) -> CheckStep {
+    if passed.contains(name) {
+        let name = format!("{name} (in an earlier run)");
+        return CheckStep { name, outcome: Ok(()), seconds: 0 };
+    }
+    run_step(name, || {
+        work()?;
+        Ok(passed.insert(name)?)
+    })
+}
+
+/// Runs a step in any case, as for a build that later steps need, and measures its time.
+pub(crate) fn run_step(name: impl Into<String>, work: impl FnOnce() -> Result<()>) -> CheckStep {
     let name = name.into();
     say::step(&name);
     let started = Instant::now();
@@ -47,4 +70,21 @@ pub(crate) fn summarize(steps: &[CheckStep], left_out: &[String]) -> Result<()> 
     }
     let names = failed.join(", ");
     Err(TaskError::Steps { count: failed.len(), total: steps.len(), names })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_step_is_repeated_until_it_has_passed() {
+        let directory = tempfile::tempdir().unwrap();
+        let passed = PassedChecks::new(directory.path().into());
+        let fail = || Err(TaskError::NoFuzzer);
+
+        assert!(resume(&passed, "step", fail).outcome.is_err());
+        assert!(resume(&passed, "step", fail).outcome.is_err());
+        assert!(resume(&passed, "step", || Ok(())).outcome.is_ok());
+        assert!(resume(&passed, "step", fail).outcome.is_ok());
+    }
 }

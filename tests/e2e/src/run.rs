@@ -13,7 +13,7 @@ use std::{
     time::Instant,
 };
 
-use jaco_harness::HarnessError;
+use jaco_harness::{HarnessError, PassedChecks};
 
 use crate::{Bench, Fleet, Outcome, Stage, selection::Selection};
 
@@ -191,6 +191,10 @@ impl<S: Stage> Lane<S> {
     /// Runs scenarios until none is left, or until the stage cannot be built.
     fn run(&mut self, scenarios: &Queue<'_, S>) {
         while let Some(scenario) = scenarios.next() {
+            if PassedChecks::inherit().contains(scenario.name) {
+                say(&format!("scenario {} ok (in an earlier run)", scenario.name));
+                continue;
+            }
             if self.stage.is_none() {
                 match S::build() {
                     Ok(stage) => self.stage = Some(stage),
@@ -228,7 +232,8 @@ fn play<S: Stage>(stage: &mut S, scenario: &Scenario<S>) -> Result<(), Failure> 
     let started = Instant::now();
     let outcome = catch_unwind(AssertUnwindSafe(|| {
         stage.begin(scenario.name)?;
-        (scenario.run)(stage)
+        (scenario.run)(stage)?;
+        Outcome::Ok(PassedChecks::inherit().insert(scenario.name)?)
     }));
     let outcome = outcome.unwrap_or_else(|_| Err("it panicked; the message is above".into()));
     let seconds = started.elapsed().as_secs_f32();

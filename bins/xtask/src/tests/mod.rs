@@ -20,7 +20,7 @@ use crate::{
     machine::{cargo, has, is_root, is_started_by_cargo, run, succeeds, target},
     programs::{self, program},
     released, say, setup,
-    steps::{CheckStep, step, summarize},
+    steps::{CheckStep, run_step, step, summarize},
 };
 
 /// The examples that end by themselves. `scale-by-queue` has tests that run it.
@@ -111,7 +111,7 @@ impl Test {
             say::note(&self.tier().describe_duration());
             say::note(&format!("random cases: repeat them with --seed {seed}"));
             steps.push(step("Formatting", || run(&mut cargo(&["fmt", "--all", "--check"]))));
-            steps.push(step("Building the tests", programs::build));
+            steps.push(run_step("Building the tests", programs::build));
         }
         if self.quick {
             tell_what_is_skipped();
@@ -132,7 +132,7 @@ impl Test {
         // Everything is built before the background checks begin: later steps would wait for cargo.
         let mut rig = None;
         match skipped {
-            None => steps.push(step("Building jaco and jacod", || {
+            None => steps.push(run_step("Building jaco and jacod", || {
                 let kind = if self.shipped { BuildKind::Shipped } else { BuildKind::Tested };
                 rig = Some(RigPrograms::build(kind, self.tier())?);
                 Ok(())

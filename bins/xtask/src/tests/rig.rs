@@ -10,7 +10,7 @@ use std::{
     thread,
 };
 
-use jaco_harness::{Binaries, EngineRelease, Host, ImageStore, Rig, RigOptions};
+use jaco_harness::{Binaries, EngineRelease, Host, ImageStore, PassedChecks, Rig, RigOptions};
 
 use super::tier::Tier;
 use crate::{
@@ -85,6 +85,7 @@ impl RigPrograms {
         let possible = UPGRADE_SCENARIOS.iter().filter(|(_, since)| age(*since) <= age(release));
         let mut scenarios =
             self.select_scenarios(&possible.map(|(name, _)| name).collect::<Vec<_>>());
+        PassedChecks::inherit().hand_down(release, &mut scenarios);
         scenarios.env("JACO_EARLIER_JACOD", earlier.join("jacod"));
         run(scenarios.env("JACO_EARLIER_JACO", earlier.join("jaco")))
     }
