@@ -1,5 +1,5 @@
 # Checks a tagged commit, builds static binaries for x86_64 and aarch64, and uploads the packages to a draft release.
-# The signing key never reaches a runner: a maintainer signs and publishes the draft (see docs/development.md).
+# The signing key never reaches a runner: a maintainer signs and publishes the draft (see docs/releasing.md).
 name: release
 
 on:
