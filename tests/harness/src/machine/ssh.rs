@@ -10,6 +10,7 @@ use super::{Access, Machine, quote};
 use crate::{Engine, EngineRelease, HarnessError, Result, Run as _};
 
 const DIRECTORY: &str = "/var/lib/jaco-testbed";
+const ENGINE_SOCKET: &str = "/run/docker.sock";
 const MEMORY: &str = "/run/jaco-testbed";
 /// Prints whatever shows that somebody uses the host.
 const LIST_USES: &str = "docker ps -a --format 'the container {{.Names}}'
@@ -47,7 +48,9 @@ impl Login {
 
     /// Returns a command that runs a script as root.
     pub(super) fn command(&self, script: &str) -> Command {
-        let shell = quote(&["sh", "-ec", script]);
+        // With a Docker context, the check for uses could ask one engine, and the test erase another.
+        let engine = format!("DOCKER_HOST=unix://{ENGINE_SOCKET}");
+        let shell = quote(&["env", "-u", "DOCKER_CONTEXT", &engine, "sh", "-ec", script]);
         let mut ssh = self.ssh();
         ssh.args(["--", &self.destination]);
         ssh.arg(format!("exec $([ $(id -u) = 0 ] || echo sudo -n) {shell}"));
@@ -91,7 +94,7 @@ impl Login {
             public_address,
             directory: DIRECTORY.into(),
             memory: MEMORY.into(),
-            engine: Engine::at("/run/docker.sock", EngineRelease::Installed),
+            engine: Engine::at(ENGINE_SOCKET, EngineRelease::Installed),
             access: Access::Ssh(self),
         })
     }
