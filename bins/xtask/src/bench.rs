@@ -52,7 +52,7 @@ enum Comparison {
     Backups,
     /// Memory for the backup and restore of 200,000 files, beside restic.
     BackupMemory {
-        /// Uses a million files, which takes up to half an hour for each round.
+        /// Uses a million files, which can take over half an hour per round.
         #[arg(long)]
         million: bool,
     },

@@ -60,7 +60,7 @@ impl ReleaseCheck {
         let mut steps = Vec::new();
         for (name, mut command) in list_steps() {
             passed.hand_down(name, &mut command);
-            // Other binaries than those of this commit must not pass for it.
+            // Only this commit's binaries may count towards its result.
             command.env_remove("JACO_BIN_DIR").env("JACO_REQUIRE_RIG", "true");
             steps.push(resume(&passed, name, || run(command.env("JACO_LONG", "1"))));
         }

@@ -27,7 +27,7 @@ pub trait Contender {
     /// Fails if the request is refused.
     fn update(&mut self, machines: &[Machine]) -> Result<()>;
 
-    /// Returns a pattern for the names of its processes on a host, with those of its engine.
+    /// Returns a pattern for its process names on a host, including its engine's.
     fn programs(&self) -> &'static str;
 
     /// Returns the index of a host that can fail without a leader election.

@@ -60,7 +60,8 @@ fn time(rig: &Rig, commands: Vec<Command>, replicas: usize) -> Result<Duration> 
         for mut command in commands {
             scope.spawn(move || command.text());
         }
-        wait_for_replicas(&machines, Version::First, replicas).map(|()| began.elapsed())
+        wait_for_replicas(&machines, Version::First, replicas)?;
+        Ok(began.elapsed())
     });
     rig.hosts().iter().for_each(|host| host.engine().remove_everything());
     took

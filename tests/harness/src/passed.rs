@@ -43,7 +43,7 @@ impl PassedChecks {
         fs::write(directory.join("passed"), "").map_err(HarnessError::file("write to", directory))
     }
 
-    /// Lets the command of a check remember its parts, apart from those of other checks.
+    /// Gives a check's command its own directory in which to record the parts that pass.
     pub fn hand_down(&self, check: &str, command: &mut Command) {
         match self.locate(check) {
             Some(directory) => command.env(VARIABLE, directory),

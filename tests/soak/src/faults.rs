@@ -7,7 +7,7 @@ use rand::{RngExt as _, rngs::StdRng};
 
 use crate::{hardware::Hardware, site::Site};
 
-/// Most faults are short. Some outlast the delay of a failover, and some that of a problem.
+/// Most faults are short. Some last long enough to trigger a failover or to require a problem.
 const SECONDS: [u64; 8] = [0, 0, 3, 10, 18, 24, 40, 100];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
