@@ -96,7 +96,7 @@ impl Mirror {
         Ok(mirror)
     }
 
-    /// Deletes a mirror, or the cache of a source.
+    /// Deletes a mirror, or the cache of a source. It does not return after a power cut.
     ///
     /// # Errors
     /// [`CopyError::Busy`] while it is open, or an error of the file system.
@@ -104,8 +104,10 @@ impl Mirror {
         let directory = lock_directory(path)?;
         // If the deletion is interrupted, the remains must not pass for a complete copy.
         directory.remove("complete")?;
+        directory.0.sync_all()?;
+
         fs::remove_dir_all(path)?;
-        Ok(())
+        Ok(jaco_durable::flush_directory_of(path)?)
     }
 
     /// Lets another thread cancel the mirror's work.
@@ -145,8 +147,11 @@ impl Mirror {
     /// already.
     ///
     /// # Errors
-    /// Fails if the directory cannot be renamed.
+    /// Fails if its files cannot be flushed, or the directory cannot be renamed.
     pub fn take_over(&mut self, name: &str, directory: &Path) -> Result<()> {
+        // Its last writer may have left files unflushed, and a complete copy must stay complete.
+        self.sync()?;
+
         let root = self.path.join("data").join(name);
         if !root.try_exists()? {
             fs::rename(directory, root)?;
@@ -154,16 +159,6 @@ impl Mirror {
         jaco_durable::flush_directory(&self.path.join("data"))?;
         self.set_complete(true)?;
         Ok(())
-    }
-
-    /// Works like [`take_over`](Self::take_over), for files that may not be on the disk yet.
-    ///
-    /// # Errors
-    /// Fails if they cannot be written, or the directory cannot be renamed.
-    #[doc(hidden)]
-    pub fn take_over_synced(&mut self, name: &str, directory: &Path) -> Result<()> {
-        self.sync()?;
-        self.take_over(name, directory)
     }
 
     /// Replaces a root with the content of a tar archive, which may be compressed with gzip.

@@ -9,7 +9,7 @@ use bollard::{
     },
     query_parameters::{
         InspectContainerOptions, InspectNetworkOptions, ListContainersOptionsBuilder,
-        ListNetworksOptionsBuilder, RemoveVolumeOptions,
+        ListNetworksOptionsBuilder,
     },
 };
 
@@ -215,11 +215,6 @@ impl DockerRuntime {
         };
         self.client().await?.create_volume(body).await.engine(self, "create volume")?;
         Ok(())
-    }
-
-    pub(super) async fn drop_volume(&self, name: &str) -> Result<(), RuntimeError> {
-        let client = self.client().await?;
-        client.remove_volume(name, None::<RemoveVolumeOptions>).await.engine(self, "remove volume")
     }
 }
 

@@ -1,11 +1,15 @@
-//! Lists the volumes of the Docker engine and the containers that write to them.
+//! Lists and removes the volumes of the Docker engine, and lists the containers that write to them.
 
-use std::path::PathBuf;
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
 
 use bollard::{
     models::{ContainerSummary, MountPoint, Volume},
-    query_parameters::{ListContainersOptionsBuilder, ListVolumesOptions},
+    query_parameters::{ListContainersOptionsBuilder, ListVolumesOptions, RemoveVolumeOptions},
 };
+use tokio::task::spawn_blocking;
 
 use super::{DockerRuntime, containers::bare, error::EngineResult as _};
 use crate::container::{ContainerMounts, EngineVolume, RuntimeError};
@@ -15,6 +19,25 @@ impl DockerRuntime {
         let listed = self.client().await?.list_volumes(None::<ListVolumesOptions>).await;
         let volumes = listed.engine(self, "list volumes")?.volumes.unwrap_or_default();
         Ok(volumes.into_iter().map(describe_volume).collect())
+    }
+
+    /// Removes a volume durably, if this process can reach the engine's files.
+    pub(super) async fn drop_volume(&self, name: &str) -> Result<(), RuntimeError> {
+        let client = self.client().await?;
+        let volume = client.inspect_volume(name).await.engine(self, "volume")?;
+        let removal = client.remove_volume(name, None::<RemoveVolumeOptions>);
+        removal.await.engine(self, "remove volume")?;
+
+        // The engine flushes the removal of the labels, but not of the directory. After a power cut,
+        // the volume would return, and look like one that JACO has not created.
+        let Some(parent) = locate_parent(&volume).map(Path::to_owned) else { return Ok(()) };
+        let flush = spawn_blocking(move || jaco_durable::flush_directory(&parent)).await;
+        if let Err(error) = flush.unwrap_or_else(|panic| Err(io::Error::other(panic)))
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            tracing::warn!(volume = name, %error, "a removed volume may return after a power cut");
+        }
+        Ok(())
     }
 
     pub(super) async fn list_running_mounts(&self) -> Result<Vec<ContainerMounts>, RuntimeError> {
@@ -43,6 +66,15 @@ impl DockerRuntime {
         };
         Some((location, mount.rw.unwrap_or_default()))
     }
+}
+
+/// Returns the directory in which the engine keeps the directory of a local volume.
+fn locate_parent(volume: &Volume) -> Option<&Path> {
+    let data = Path::new(&volume.mountpoint);
+    if volume.driver != "local" || !data.ends_with("_data") {
+        return None;
+    }
+    data.parent()?.parent()
 }
 
 fn describe_volume(found: Volume) -> EngineVolume {

@@ -249,7 +249,12 @@ impl NodeTransfers {
                 let (mut report, is_done) = sweep.run(&directories);
 
                 report.deleted.retain(|name| store.join(name).try_exists().is_ok_and(|is| !is));
-                Ok((report, is_done))
+                if !report.deleted.is_empty() {
+                    // A daemon that was killed may have deleted them without a flush, and the
+                    // report ends their tombstones.
+                    durable::flush_directory(&store)?;
+                }
+                Ok((report, failures))
             };
             (report, is_done) = FileWorker::start(&self.api.node).await?.run(sweep).await?;
         }

@@ -138,7 +138,7 @@ impl NodeTransfers {
             return Err(TransferError::fail(message));
         }
         self.runtime.remove(&container).await?;
-        mirror.run(move |mirror| mirror.take_over_synced(&root, &directory)).await?;
+        mirror.run(move |mirror| mirror.take_over(&root, &directory)).await?;
         self.remove_loader(&transfer.id).await
     }
 
