@@ -5,7 +5,7 @@
 
 use std::{fs, io, path::Path};
 
-use jaco_api::model::{Feature, Lineage, TransferPhase, VolumeRef, is_in_memory};
+use jaco_api::model::{Feature, Lineage, VolumeRef, is_in_memory};
 use jaco_runtime::container::{Capability, EngineVolume};
 
 use super::{NodeTransfers, error::TransferError};
@@ -96,18 +96,6 @@ fn inspect(location: &str, volume: Option<&EngineVolume>) -> io::Result<Storage>
     }
 }
 
-/// Returns whether a transfer is replacing or retiring a volume, whose storage then says nothing.
-fn is_in_transit(state: &State, record: &VolumeRecord) -> bool {
-    state.transfers().any(|transfer| {
-        let is_affected = match transfer.phase {
-            TransferPhase::Installing => true,
-            TransferPhase::Retiring => record.spare,
-            _ => false,
-        };
-        is_affected && transfer.all_volumes().any(|volume| volume.name == record.volume.name)
-    })
-}
-
 impl NodeTransfers {
     /// Lists the rows of this node whose storage can be compared with them now.
     pub(super) fn list_examinable<'a>(&self, state: &'a State) -> Vec<&'a VolumeRecord> {
@@ -120,7 +108,7 @@ impl NodeTransfers {
         let own = state.volume_records().filter(|record| record.volume.node == self.membership.id);
         own.map(|record| &**record)
             .filter(|record| record.confirmed && !record.volume.removing)
-            .filter(|record| !is_in_transit(state, record))
+            .filter(|record| !state.is_in_transit(record))
             .collect()
     }
 

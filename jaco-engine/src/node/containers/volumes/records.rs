@@ -90,6 +90,9 @@ impl NodeVolumes {
         for (name, volume) in &inventory.volumes {
             let adopted = volume.is_foreign() && !has_random_name(name) && !is_host_path(name);
             match (state.volume_record(name, node), &volume.creator) {
+                // A power cut may have undone half of the engine's removal: the labels are gone,
+                // and the directory is back. The transfer must still finish it.
+                (Some(record), _) if record.confirmed && state.is_in_transit(record) => {}
                 (Some(record), _) if !record.confirmed || record.adopted != adopted => {
                     confirmed.insert(name.clone(), adopted);
                 }

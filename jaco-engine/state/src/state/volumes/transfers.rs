@@ -45,6 +45,19 @@ impl State {
         self.transfers.iter().map(|(_, transfer)| &**transfer)
     }
 
+    /// Returns whether a transfer is replacing or retiring a volume, whose storage then says
+    /// nothing.
+    pub fn is_in_transit(&self, record: &VolumeRecord) -> bool {
+        self.transfers().any(|transfer| {
+            let is_affected = match transfer.phase {
+                TransferPhase::Installing => true,
+                TransferPhase::Retiring => record.spare,
+                _ => false,
+            };
+            is_affected && transfer.all_volumes().any(|volume| volume.name == record.volume.name)
+        })
+    }
+
     /// Finds a transfer.
     pub fn transfer(&self, id: &str) -> Option<&VolumeTransfer> {
         self.transfers.find(id).map(|transfer| &**transfer)
