@@ -20,7 +20,9 @@ pub(super) fn provide(
         return Err(exhausted(tx));
     }
     for key in missing {
-        let Some(address) = tx.view().next_virtual_address() else { return Err(exhausted(tx)) };
+        let Some(address) = tx.view().choose_virtual_address(&key) else {
+            return Err(exhausted(tx));
+        };
         tx.put_virtual_address(VirtualAddress { key, address });
     }
     Ok(())

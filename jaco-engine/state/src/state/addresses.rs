@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, net::IpAddr, ops::Bound, sync::Arc};
 
 use jaco_model::model::{
-    DeploymentName, NetworkName, Replica, ServiceDefinition, ServiceName, VirtualAddress,
-    VirtualAddressKey,
+    DeploymentName, NetworkName, Replica, ServiceDefinition, ServiceName, Timestamp,
+    VirtualAddress, VirtualAddressKey,
 };
 
 use super::{State, StoredService};
@@ -24,6 +24,14 @@ impl AddressCount {
     pub fn free(&self) -> u64 {
         self.capacity.saturating_sub(self.used)
     }
+}
+
+/// A virtual address that clients may still have cached.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ReleasedAddress {
+    /// The address with its last owner.
+    pub(crate) row: VirtualAddress,
+    pub(crate) at: Timestamp,
 }
 
 impl State {
@@ -69,6 +77,14 @@ impl State {
         let released = self.released_addresses.iter().map(|(address, _)| *address);
         let avoided: BTreeSet<_> = used().chain(released).collect();
         pool.lowest_free(avoided).or_else(|| pool.lowest_free(used()))
+    }
+    /// Returns the address for a service on a network. A service that returns, as after a rollback,
+    /// gets the one that its clients may have cached.
+    pub(crate) fn choose_virtual_address(&self, key: &VirtualAddressKey) -> Option<IpAddr> {
+        let mut released = self.released_addresses.iter().map(|(_, released)| &released.row);
+        let previous = released
+            .find(|row| row.key == *key && self.settings.service_pool.contains(row.address));
+        previous.map(|row| row.address).or_else(|| self.next_virtual_address())
     }
     /// Returns the usage of `service_pool`.
     #[must_use]

@@ -54,6 +54,7 @@ use jaco_model::model::{
 };
 
 pub use addresses::AddressCount;
+pub(crate) use addresses::ReleasedAddress;
 pub use certificates::{Issuance, Published};
 
 pub use edge::{AddressAssignment, AddressTenure, EdgeReport, EdgeState, FloatingReport};
@@ -210,8 +211,8 @@ pub struct State {
     pub(crate) subnets: Table<SubnetKey, Subnet>,
     /// Virtual addresses of services.
     pub(crate) virtual_addresses: Table<VirtualAddressKey, VirtualAddress>,
-    /// The virtual addresses that clients may still have cached, with the times of their release.
-    pub(crate) released_addresses: Table<IpAddr, Timestamp>,
+    /// The virtual addresses that clients may still have cached.
+    pub(crate) released_addresses: Table<IpAddr, ReleasedAddress>,
     /// The certificate of each domain.
     pub(crate) certificates: Table<Domain, StoredCertificate>,
     /// The progress of each domain whose certificate a CA issues.

@@ -10,15 +10,15 @@ use jaco_model::{
     model::{
         AccessSettings, AuditEvent, BackupSettings, Deployment, InvalidSetting, JoinToken,
         NamedFile, Node, NodeId, OperatorToken, Replica, ReplicaEvent, Sealed, Settings,
-        StoredCertificate, Subnet, Timestamp, VirtualAddress,
+        StoredCertificate, Subnet, VirtualAddress,
     },
     pb,
 };
 use prost::Message as _;
 
 use super::{
-    Cluster, DataLoss, Document, Issuance, Remembered, ReplicaVolume, RetiredToken, State,
-    StoredRevision, Table, Tombstone, VolumeProtection, VolumeRecord,
+    Cluster, DataLoss, Document, Issuance, ReleasedAddress, Remembered, ReplicaVolume,
+    RetiredToken, State, StoredRevision, Table, Tombstone, VolumeProtection, VolumeRecord,
     row::{Row, optional},
 };
 use crate::command;
@@ -182,10 +182,7 @@ fn message(state: &State) -> pb::Snapshot {
         owners: owners.iter().map(|(name, owner)| (name.clone(), owner.to_string())).collect(),
         subnets: rows(subnets),
         virtual_addresses: rows(virtual_addresses),
-        released_addresses: released_addresses
-            .iter()
-            .map(|(address, at)| (address.to_string(), at.0))
-            .collect(),
+        released_addresses: rows(released_addresses),
         certificates: rows(certificates),
         issuances: rows(issuances),
         acme_accounts: acme_accounts
@@ -304,10 +301,10 @@ pub fn read(bytes: &[u8]) -> Result<State, SnapshotError> {
             m.virtual_addresses,
             |row: &VirtualAddress| row.key.clone(),
         )?,
-        released_addresses: table(
+        released_addresses: keyed(
             "virtual address",
-            Vec::from_iter(m.released_addresses),
-            |(address, at)| Ok((parse("address", &address)?, Timestamp(at))),
+            m.released_addresses,
+            |own: &ReleasedAddress| own.row.address,
         )?,
         certificates: table("certificate", m.certificates, |c| {
             let certificate = StoredCertificate::read(c)?;

@@ -113,7 +113,10 @@ fn full() -> State {
     s.state.protections.put((name("shop"), "shop_data".to_owned()), Arc::new(protection));
     s.state.copies.put(copy.id.clone(), Arc::new(copy));
     s.state.transfers.put(transfer.id.clone(), Arc::new(transfer));
-    s.state.released_addresses.put([10, 242, 0, 99].into(), Arc::new(Timestamp(7)));
+    let key = s.state.virtual_addresses().next().unwrap().key.clone();
+    let row = jaco_model::model::VirtualAddress { key, address: [10, 242, 0, 99].into() };
+    let released = super::ReleasedAddress { row, at: Timestamp(7) };
+    s.state.released_addresses.put(released.row.address, Arc::new(released));
     s.state.volumes_left_at.put(name("shop.db.9"), Arc::new(4));
     s.state.failed_replicas.put((replica.id.clone(), replica.generation), replica);
     let closed = BTreeMap::from([("80/tcp".to_owned(), "in use".to_owned())]);

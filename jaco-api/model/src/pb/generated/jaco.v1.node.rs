@@ -25,6 +25,8 @@ pub struct HeartbeatRequest {
     pub traffic: ::core::option::Option<TrafficReport>,
     #[prost(message, optional, tag = "9")]
     pub clock: ::core::option::Option<ClockReport>,
+    #[prost(message, optional, tag = "10")]
+    pub digest: ::core::option::Option<DigestReport>,
 }
 /// What the clients of a node have got since its previous heartbeat.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -76,6 +78,18 @@ pub struct ClockReport {
     /// The sum of the clock's recent jumps; negative if it was set back.
     #[prost(sint64, tag = "2")]
     pub jump_ms: i64,
+}
+/// The last digest that a node has computed of its state.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DigestReport {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    /// SHA-256.
+    #[prost(bytes = "vec", tag = "2")]
+    pub digest: ::prost::alloc::vec::Vec<u8>,
+    /// The version that the node runs, with its commit. Digests of different versions are not compared.
+    #[prost(string, tag = "3")]
+    pub version: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HeartbeatReply {
@@ -6135,12 +6149,8 @@ pub struct Snapshot {
     /// The settings for updates as JSON; absent if they have never been changed.
     #[prost(bytes = "vec", optional, tag = "89")]
     pub update_settings: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
-    /// The time at which each recently freed virtual address was released, in Unix milliseconds.
-    #[prost(btree_map = "string, uint64", tag = "90")]
-    pub released_addresses: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        u64,
-    >,
+    #[prost(message, repeated, tag = "91")]
+    pub released_addresses: ::prost::alloc::vec::Vec<ReleasedAddressRow>,
 }
 /// The setting `traefik_config`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6360,6 +6370,16 @@ pub struct VirtualAddressRow {
     pub service: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
     pub address: ::prost::alloc::string::String,
+}
+/// A virtual address that clients may still have cached.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReleasedAddressRow {
+    /// The address with its last owner.
+    #[prost(message, optional, tag = "1")]
+    pub row: ::core::option::Option<VirtualAddressRow>,
+    /// The time of its release, in Unix milliseconds.
+    #[prost(uint64, tag = "2")]
+    pub at: u64,
 }
 /// The block of addresses of a network on a node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

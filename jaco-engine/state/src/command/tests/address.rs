@@ -227,25 +227,41 @@ fn a_pool_with_addresses_in_use_stays_and_says_whose_they_are() {
     assert_eq!(pool(&mut s, "10.7.0.0/16"), Outcome::Done);
 }
 
+/// Deploys a service, deletes its deployment, and returns the address that it had.
+fn deploy_and_delete(s: &mut Scenario, service: &str) -> String {
+    s.deploy(Stack::new("shop").service(service, "web:1", 1));
+    let address = s.state.virtual_addresses().next().unwrap().address;
+    let delete = DeleteDeployment { deployment: name("shop"), volumes: false };
+    s.run(Command::DeleteDeployment(delete));
+    remove_all(s, "shop");
+    address.to_string()
+}
+
 #[test]
 fn a_released_address_is_assigned_again_only_after_an_hour_or_as_the_last_one() {
-    let deploy_and_delete = |s: &mut Scenario| {
-        s.deploy(Stack::new("shop").service("web", "web:1", 1));
-        let address = s.state.virtual_addresses().next().unwrap().address;
-        let delete = DeleteDeployment { deployment: name("shop"), volumes: false };
-        s.run(Command::DeleteDeployment(delete));
-        remove_all(s, "shop");
-        address.to_string()
-    };
     let mut s = Scenario::new();
     s.upgrade("0.1.3");
     assert_eq!(pool(&mut s, "10.242.0.0/29"), Outcome::Done);
-    for host in [1, 2, 3, 4, 5, 6, 1] {
-        assert_eq!(deploy_and_delete(&mut s), format!("10.242.0.{host}"));
+    for (service, host) in
+        ["a", "b", "c", "d", "e", "f", "g"].into_iter().zip([1, 2, 3, 4, 5, 6, 1])
+    {
+        assert_eq!(deploy_and_delete(&mut s, service), format!("10.242.0.{host}"));
     }
 
     assert_eq!(pool(&mut s, "10.242.0.0/24"), Outcome::Done);
     s.now = s.now.after(std::time::Duration::from_hours(1));
-    assert_eq!(deploy_and_delete(&mut s), "10.242.0.7", "only a release ends the delays");
-    assert_eq!(deploy_and_delete(&mut s), "10.242.0.1");
+    assert_eq!(deploy_and_delete(&mut s, "h"), "10.242.0.7", "only a release ends the delays");
+    assert_eq!(deploy_and_delete(&mut s, "i"), "10.242.0.1");
+}
+
+#[test]
+fn a_service_that_returns_gets_its_address_back_unless_the_pool_has_changed() {
+    let mut s = Scenario::new();
+    s.upgrade("0.1.3");
+    for (service, host) in [("web", 1), ("api", 2), ("web", 1), ("api", 2), ("db", 3)] {
+        assert_eq!(deploy_and_delete(&mut s, service), format!("10.242.0.{host}"));
+    }
+
+    assert_eq!(pool(&mut s, "10.241.0.0/24"), Outcome::Done);
+    assert_eq!(deploy_and_delete(&mut s, "api"), "10.241.0.1");
 }

@@ -2,11 +2,12 @@
 
 use jaco_model::{
     convert::{InvalidMessage, parse},
-    model::{VirtualAddress, VirtualAddressKey},
+    model::{Timestamp, VirtualAddress, VirtualAddressKey},
     pb,
 };
 
 use super::Row;
+use crate::state::ReleasedAddress;
 
 impl Row for VirtualAddress {
     type Message = pb::VirtualAddressRow;
@@ -25,5 +26,17 @@ impl Row for VirtualAddress {
             service: parse("service", &m.service)?,
         };
         Ok(Self { key, address: parse("address", &m.address)? })
+    }
+}
+
+impl Row for ReleasedAddress {
+    type Message = pb::ReleasedAddressRow;
+    fn write(&self) -> pb::ReleasedAddressRow {
+        pb::ReleasedAddressRow { row: Some(self.row.write()), at: self.at.0 }
+    }
+    fn read(m: pb::ReleasedAddressRow) -> Result<Self, InvalidMessage> {
+        // An absent row has empty names, which are invalid.
+        let row = VirtualAddress::read(m.row.unwrap_or_default())?;
+        Ok(Self { row, at: Timestamp(m.at) })
     }
 }

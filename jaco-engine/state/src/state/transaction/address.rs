@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use jaco_model::model::{DeploymentName, Feature, Replica, VirtualAddress, VirtualAddressKey};
 
 use super::Transaction;
+use crate::state::ReleasedAddress;
 
 /// The shortest time for which a released address is avoided. Many clients cache an address for
 /// longer than its TTL, and must be refused instead of reaching another service or network.
@@ -28,11 +29,12 @@ impl Transaction<'_> {
 
         let now = self.at();
         let released = &mut self.state.released_addresses;
-        let expired = released.iter().filter(|(_, at)| now.since(***at) >= REUSE_DELAY);
+        let expired = released.iter().filter(|(_, own)| now.since(own.at) >= REUSE_DELAY);
         for address in expired.map(|(address, _)| *address).collect::<Vec<_>>() {
             released.remove(&address);
         }
-        released.put(old.address, Arc::new(now));
+        let row = VirtualAddress::clone(&old);
+        released.put(old.address, Arc::new(ReleasedAddress { row, at: now }));
     }
 
     /// Records that another revision is in force, or none: the deployment may need other addresses.
