@@ -1,6 +1,11 @@
 //! Implements `jaco doctor`, which checks the container networks of the nodes.
 
-use clap::Args;
+mod bundle;
+mod excerpts;
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueHint};
 use jaco_api::model::{DoctorReport, Finding, FindingOutcome, NodeName};
 use jaco_client::Client;
 
@@ -22,6 +27,9 @@ pub struct DoctorArgs {
     /// Report problems without repairing them.
     #[arg(long)]
     pub no_repair: bool,
+    /// Write a support bundle without secrets to this file, and repair nothing.
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "node")]
+    pub report: Option<PathBuf>,
 }
 
 /// Checks the nodes and prints the findings.
@@ -29,6 +37,10 @@ pub struct DoctorArgs {
 /// # Errors
 /// When a check failed or no node could be asked. A node that does not answer counts as a failed check.
 pub async fn run(args: &DoctorArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
+    if let Some(file) = &args.report {
+        return bundle::write(file, client, out).await;
+    }
+
     let reports = client.diagnose(args.node.as_ref(), !args.no_repair).await?;
     out.result(&reports, |out| print(&reports, out))?;
     super::problems::warn_of_problems(None, client, out).await?;
