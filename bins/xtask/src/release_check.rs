@@ -62,6 +62,7 @@ impl ReleaseCheck {
             passed.hand_down(name, &mut command);
             // Only this commit's binaries may count towards its result.
             command.env_remove("JACO_BIN_DIR").env("JACO_REQUIRE_RIG", "true");
+            command.env("JACO_REQUIRE_TOOLS", "true");
             steps.push(resume(&passed, name, || run(command.env("JACO_LONG", "1"))));
         }
         summarize(&steps, &[])

@@ -230,6 +230,16 @@ impl Fleet {
         })?)
     }
 
+    /// Reports that the scenario cannot run on this machine.
+    ///
+    /// # Panics
+    /// If `JACO_REQUIRE_TOOLS` is set, as in `release-check`, where a skipped scenario must not pass.
+    pub fn skip(&self, reason: &str) {
+        let is_required = std::env::var_os("JACO_REQUIRE_TOOLS").is_some();
+        assert!(!is_required, "{} must not be skipped: {reason}", self.scenario);
+        self.record("skipped", reason);
+    }
+
     /// Prints a measured value to the log of the run.
     pub fn record(&self, what: &str, value: impl std::fmt::Display) {
         say(&format!("    {}: {what}: {value}", self.scenario));

@@ -66,7 +66,7 @@ pub(crate) fn containerd_passes_on_indexes_and_runs_incomplete_images(
 ) -> Outcome {
     let engine = EngineRelease::newest();
     if !engine.is_available() {
-        fleet.record("skipped", "the newest engine is not unpacked");
+        fleet.skip("the newest engine is not unpacked");
         return Ok(());
     }
     let rig = Rig::up(&RigOptions {

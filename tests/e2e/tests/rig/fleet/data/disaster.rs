@@ -32,7 +32,7 @@ impl Minio {
     pub(crate) fn is_missing(fleet: &Fleet) -> bool {
         let is_missing = Command::new("minio").arg("--version").text().is_err();
         if is_missing {
-            fleet.record("skipped", "minio is not in PATH; conda-forge has it as minio-server");
+            fleet.skip("minio is not in PATH; conda-forge has it as minio-server");
         }
         is_missing
     }

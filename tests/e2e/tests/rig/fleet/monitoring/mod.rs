@@ -91,6 +91,6 @@ fn start_traffic(fleet: &Fleet, names: &str) -> Outcome<Process> {
 /// Returns whether a program is missing, and says so.
 pub(super) fn lacks(fleet: &Fleet, program: &str) -> bool {
     jaco_harness::run("which", &[program])
-        .inspect_err(|_| fleet.record("skipped", format!("{program} is not installed")))
+        .inspect_err(|_| fleet.skip(&format!("{program} is not installed")))
         .is_err()
 }
