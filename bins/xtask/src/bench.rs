@@ -93,6 +93,10 @@ impl Bench {
         };
 
         for comparison in selected {
+            let flags = match comparison {
+                BackupMemory { million: true } => " --million",
+                _ => "",
+            };
             let (name, results) = match comparison {
                 Code { arguments } => return bench_code(&arguments),
                 Names => ("names", comparisons::names(rounds)?),
@@ -118,7 +122,8 @@ impl Bench {
                 Mesh => ("mesh", comparisons::mesh(rounds, seconds)?),
             };
 
-            let command = format!("cargo xtask bench {name} --rounds {rounds} --seconds {seconds}");
+            let command =
+                format!("cargo xtask bench {name}{flags} --rounds {rounds} --seconds {seconds}");
             say::data(&page::update(name, &command, &results)?);
         }
         Ok(())

@@ -36,6 +36,12 @@ pub(crate) fn memory(group: i32) -> u64 {
     kib.sum()
 }
 
+/// Returns the ids of the processes of a group.
+pub(crate) fn list_processes(group: i32) -> Vec<String> {
+    let directories = members(group).into_iter().map(|(directory, _)| directory);
+    directories.filter_map(|path| Some(path.file_name()?.to_str()?.to_owned())).collect()
+}
+
 /// Returns the `/proc` directory of each process of a group, and the part of its `stat` file after the name.
 fn members(group: i32) -> Vec<(PathBuf, String)> {
     let Ok(processes) = fs::read_dir("/proc") else { return Vec::new() };

@@ -141,6 +141,7 @@ pub(super) fn ingress(rounds: u8, seconds: u8) -> Result<Results> {
         ("h2load", "nghttp2-client"),
         ("curl", "curl"),
         ("openssl", "openssl"),
+        ("perf", "linux-perf"),
     ])?;
     let peers = install(&[("haproxy", "haproxy"), ("nginx", "nginx-light"), ("caddy", "caddy")])?;
     let (cluster, _) = start_hosts(1)?;

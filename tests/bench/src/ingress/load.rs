@@ -28,17 +28,64 @@ function request()
 end
 ";
 
+/// The names of events in `perf`.
+const SYSTEM_CALLS: &str = "raw_syscalls:sys_enter";
+const CONTEXT_SWITCHES: &str = "context-switches";
+
+/// The averages for one request.
+pub(super) struct KernelEvents {
+    pub(super) system_calls: f64,
+    pub(super) context_switches: f64,
+}
+
+impl KernelEvents {
+    /// Returns whether `perf` can count them. Some kernels have no tracepoints.
+    pub(super) fn are_countable() -> bool {
+        Command::new("perf").args(["stat", "-e", SYSTEM_CALLS, "true"]).text().is_ok()
+    }
+}
+
 /// Results are requests or MiB per second of the proxy's processor time.
 impl Gateway {
     /// Sends HTTP/1.1 requests without TLS over 64 open connections for a second.
     pub(super) fn http1(&self) -> Result<f64> {
+        self.measure_per_cpu_second(&mut self.prepare_wrk()?, requests_of_wrk)
+    }
+
+    /// Sends the same requests, and counts what each of them costs in the kernel.
+    pub(super) fn count_kernel_events(&self) -> Result<KernelEvents> {
+        let wrk = self.prepare_wrk()?;
+        let counts = self.directory.join("perf.csv");
+        let processes = usage::list_processes(self.pid).join(",");
+
+        let mut perf = Command::new("perf");
+        perf.args(["stat", "-x,", "-e", SYSTEM_CALLS, "-e", CONTEXT_SWITCHES, "-p", &processes]);
+        perf.arg("-o").arg(&counts).arg("--").arg(wrk.get_program()).args(wrk.get_args());
+        let printed = perf.text()?;
+        let counts = fs::read_to_string(&counts).map_err(failed("read", &counts))?;
+
+        let parse = || {
+            let requests = requests_of_wrk(&printed)? as f64;
+            Some(KernelEvents {
+                system_calls: find_count(&counts, SYSTEM_CALLS)? / requests,
+                context_switches: find_count(&counts, CONTEXT_SWITCHES)? / requests,
+            })
+        };
+        parse().ok_or_else(|| HarnessError::Command {
+            line: format!("{perf:?}"),
+            status: "a request has failed, or an event was not counted".to_owned(),
+            output: format!("{printed}{counts}"),
+        })
+    }
+
+    fn prepare_wrk(&self) -> Result<Command> {
         let script = self.directory.join("requests.lua");
         write(&script, SCRIPT)?;
         let mut wrk = Command::new("wrk");
         wrk.args(["-t1", "-c64", "-d1s", "-s"]).arg(&script);
         wrk.arg(format!("http://127.0.0.1:{}/small", self.port));
         wrk.args(["--", &ROUTES.to_string(), DOMAIN]);
-        self.measure_per_cpu_second(&mut wrk, requests_of_wrk)
+        Ok(wrk)
     }
 
     /// Sends requests over TLS, each with its own handshake.
@@ -137,6 +184,12 @@ impl Gateway {
     }
 }
 
+/// Finds the count of an event in the output of `perf stat -x,`.
+fn find_count(printed: &str, event: &str) -> Option<f64> {
+    let line = printed.lines().find(|line| line.split(',').nth(2) == Some(event))?;
+    line.split(',').next()?.parse().ok()
+}
+
 /// Parses the number of requests from the output of wrk. Returns `None` if some failed.
 fn requests_of_wrk(printed: &str) -> Option<u64> {
     let bad = ["Non-2xx", "Socket errors"].iter().any(|word| printed.contains(word));
@@ -167,5 +220,10 @@ mod tests {
         assert_eq!(requests_of_h2load(h2load), Some(70));
         assert_eq!(requests_of_h2load(&h2load.replace("0 failed", "1 failed")), None);
         assert_eq!(requests_of_h2load("nothing"), None);
+
+        let perf = "# started\n\n29,,raw_syscalls:sys_enter,5,100.00,,\n\
+                    <not counted>,,context-switches,0,100.00,,\n";
+        assert_eq!(find_count(perf, SYSTEM_CALLS), Some(29.0));
+        assert_eq!(find_count(perf, CONTEXT_SWITCHES), None);
     }
 }

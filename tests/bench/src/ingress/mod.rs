@@ -17,7 +17,7 @@ use jaco_harness::{
     Signal, Stack,
 };
 
-use self::gateway::Gateway;
+use self::{gateway::Gateway, load::KernelEvents};
 use crate::{
     Measure::{self, Cost, Rate},
     Samples, usage,
@@ -34,6 +34,8 @@ const BIG: u64 = 256 << 20;
 const IDLE_CONNECTIONS: usize = 5000;
 
 const MEMORY: Measure = Cost("Memory added by 5,000 idle connections (MiB)");
+const SYSTEM_CALLS: Measure = Cost("System calls per HTTP/1.1 request, access log on");
+const CONTEXT_SWITCHES: Measure = Cost("Context switches per 1,000 of these requests");
 
 /// A load, its measure without access logs, and its measure with JACO's access log.
 type ProxyLoad = (fn(&Gateway) -> Result<f64>, Measure, Option<Measure>);
@@ -123,6 +125,16 @@ fn measure_round(
         }
         gateways.reverse();
         log_settings.reverse();
+    }
+
+    // Counting takes time, so it has runs of its own.
+    if KernelEvents::are_countable() {
+        set_access_log(node, true)?;
+        for gateway in gateways.iter().filter(|gateway| !gateway.logs) {
+            let events = gateway.count_kernel_events()?;
+            samples.add(SYSTEM_CALLS, gateway.name, events.system_calls);
+            samples.add(CONTEXT_SWITCHES, gateway.name, events.context_switches * 1000.0);
+        }
     }
     Ok(())
 }
