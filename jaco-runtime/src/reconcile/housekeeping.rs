@@ -5,7 +5,11 @@
 //! its deployment has no containers on this node, so that running containers are not disconnected. If other nodes cannot
 //! reach it, stopped containers do not delay that, and move to the new network.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use jaco_model::{
     delay::backoff,
@@ -242,15 +246,26 @@ impl SharedEngine {
     }
 
     /// Removes the networks and volumes that the newest assignment does not need. Returns false when some are still in
-    /// use.
-    async fn remove_unneeded(&self, observations: &ObservationStore) -> Result<bool, RuntimeError> {
+    /// use. `warned` has the volumes whose failures are in the log already.
+    async fn remove_unneeded(
+        &self,
+        observations: &ObservationStore,
+        warned: &mut BTreeSet<String>,
+    ) -> Result<bool, RuntimeError> {
         let Some(assignment) = self.newest().filter(|a| a.caught_up) else { return Ok(true) };
         let all = self.remove_unneeded_networks(&assignment).await?;
-        let gone = self.remove_volumes_to_go(&assignment).await?;
-        let all = all && gone.len() == assignment.remove_volumes.len();
+
+        let VolumeRemovals { gone, refused } = self.remove_volumes_to_go(&assignment).await?;
         observations.record_removed_volumes(gone);
+        warned.retain(|volume| refused.contains_key(volume));
+        for (volume, error) in &refused {
+            if warned.insert(volume.clone()) {
+                tracing::warn!(volume, %error, "cannot remove a volume; trying again");
+            }
+        }
+
         self.remove_unused_file_volumes(assignment.cluster).await?;
-        Ok(all)
+        Ok(all && refused.is_empty())
     }
 
     async fn remove_unneeded_networks(
@@ -279,11 +294,10 @@ impl SharedEngine {
         Ok(all)
     }
 
-    /// Removes the volumes that the assignment lists for removal. Returns those that are gone. A volume of another
-    /// owner is not touched and counts as gone. A volume without a label belongs to JACO when the engine chose its
-    /// name.
-    async fn remove_volumes_to_go(&self, a: &Assignment) -> Result<BTreeSet<String>, RuntimeError> {
-        let mut gone = BTreeSet::new();
+    /// Removes the volumes that the assignment lists for removal. A volume of another owner is not touched and counts
+    /// as gone. A volume without a label belongs to JACO when the engine chose its name.
+    async fn remove_volumes_to_go(&self, a: &Assignment) -> Result<VolumeRemovals, RuntimeError> {
+        let mut removals = VolumeRemovals::default();
         for name in &a.remove_volumes {
             let ours = match self.runtime.volume(name).await? {
                 Some(v) => {
@@ -293,23 +307,30 @@ impl SharedEngine {
                 }
                 None => false,
             };
-            let removed = if ours {
+            if ours {
                 match self.runtime.remove_volume(name).await {
-                    Ok(()) => true,
-                    Err(error) if error.is_not_found() => true,
-                    Err(RuntimeError::Conflict { .. } | RuntimeError::Refused { .. }) => false,
+                    Ok(()) => tracing::info!(volume = name, "removed volume"),
+                    Err(error) if error.is_not_found() => {}
+                    Err(error @ (RuntimeError::Conflict { .. } | RuntimeError::Refused { .. })) => {
+                        removals.refused.insert(name.clone(), error);
+                        continue;
+                    }
                     Err(error) => return Err(error),
                 }
-            } else {
-                true
-            };
-            if removed {
-                self.deliveries.forget(name)?;
-                gone.insert(name.clone());
             }
+            self.deliveries.forget(name)?;
+            removals.gone.insert(name.clone());
         }
-        Ok(gone)
+        Ok(removals)
     }
+}
+
+/// The result of one attempt to remove volumes.
+#[derive(Default)]
+struct VolumeRemovals {
+    gone: BTreeSet<String>,
+    /// The volumes that the engine has kept, with its reasons.
+    refused: BTreeMap<String, RuntimeError>,
 }
 
 /// First and longest delay before another attempt to remove an object that was in use. The engine may release it a
@@ -320,6 +341,7 @@ const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(100), Duration
 pub(crate) async fn run(engine: Arc<SharedEngine>, observations: Arc<ObservationStore>) {
     let mut link = engine.link();
     let mut tries = None;
+    let mut warned = BTreeSet::new();
     loop {
         let retry_at = tries.map(|n| Instant::now() + backoff(RETRY_DELAYS.0, n, RETRY_DELAYS.1));
         let freed = tokio::select! {
@@ -330,14 +352,15 @@ pub(crate) async fn run(engine: Arc<SharedEngine>, observations: Arc<Observation
         if link.wait_for(up).await.is_err() {
             return;
         }
-        let all = engine.remove_unneeded(&observations).await.unwrap_or_else(|error| {
-            if error.is_unreachable() {
-                engine.mark_down(&error.to_string())
-            } else {
-                tracing::warn!(%error, "cannot remove unneeded networks and volumes")
-            }
-            false
-        });
+        let all =
+            engine.remove_unneeded(&observations, &mut warned).await.unwrap_or_else(|error| {
+                if error.is_unreachable() {
+                    engine.mark_down(&error.to_string())
+                } else {
+                    tracing::warn!(%error, "cannot remove unneeded networks and volumes")
+                }
+                false
+            });
         tries = match tries {
             _ if all => None,
             Some(n) if !freed => Some(n + 1),

@@ -1,9 +1,10 @@
 //! Starts the standing copies and backups that are due, and deletes the copies that are no longer
 //! wanted.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
 
 use jaco_api::model::{Feature, Node, Timestamp, VolumeCopy};
+use jaco_volumes::CopyError;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::NodeTransfers;
@@ -81,6 +82,7 @@ impl NodeTransfers {
     pub(super) async fn keep_copies(self: Arc<Self>) {
         let mut states = self.membership.state.subscribe();
         let mut swept = None;
+        let mut unswept = BTreeSet::new();
         let mut trash = TrashUpkeep::default();
         let mut examined = ExaminedVolumes::new();
         let mut check_copies_at = Instant::now();
@@ -111,7 +113,8 @@ impl NodeTransfers {
 
             let is_trashed = self.keep_trash(&state, &mut trash).await;
             let trigger = SweepTrigger::from_state(&state, own);
-            let is_swept = swept.as_ref() == Some(&trigger) || self.try_sweep(now).await;
+            let is_swept =
+                swept.as_ref() == Some(&trigger) || self.try_sweep(now, &mut unswept).await;
             if is_swept {
                 swept = Some(trigger);
             }
@@ -192,11 +195,25 @@ impl NodeTransfers {
         }
     }
 
-    /// Sweeps the store, and returns whether nothing is left to delete.
-    async fn try_sweep(&self, now: Timestamp) -> bool {
-        self.sweep(now).await.unwrap_or_else(|error| {
-            tracing::debug!(%error, "cannot delete the copies that are no longer needed");
-            false
-        })
+    /// Sweeps the store, and returns whether nothing is left to delete. `warned` has the directories
+    /// whose failures are in the log already.
+    async fn try_sweep(&self, now: Timestamp, warned: &mut BTreeSet<PathBuf>) -> bool {
+        let failures = match self.sweep(now).await {
+            Ok(failures) => failures,
+            Err(error) => {
+                tracing::debug!(%error, "cannot delete the copies that are no longer needed");
+                return false;
+            }
+        };
+
+        warned.retain(|directory| failures.contains_key(directory));
+        for (directory, error) in &failures {
+            // A transfer that has just ended may still have its copy open.
+            if !matches!(error, CopyError::Busy) && warned.insert(directory.clone()) {
+                let copy = directory.display();
+                tracing::warn!(%copy, %error, "cannot delete or examine a copy; trying again");
+            }
+        }
+        failures.is_empty()
     }
 }

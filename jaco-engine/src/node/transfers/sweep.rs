@@ -4,6 +4,7 @@
 //! [`Permit`], and reports every directory that the state does not know.
 
 use std::{
+    collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
     time::Duration,
@@ -32,6 +33,9 @@ use crate::{
 const UNKNOWN_OWNER: &str = "unknown";
 /// The time for which a restored cluster with older members keeps copies that it does not know.
 const RESTORE_GRACE: Duration = Duration::from_hours(7 * 24);
+
+/// The directories that a sweep could not handle, with the reasons.
+pub(super) type SweepFailures = BTreeMap<PathBuf, CopyError>;
 
 /// The reason why a directory may be deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,17 +93,15 @@ struct Sweep<'a> {
 }
 
 impl Sweep<'_> {
-    /// Returns the report, and whether nothing is left to do.
-    fn run(mut self, directories: &[PathBuf]) -> (ReportStore, bool) {
-        let mut is_done = true;
+    /// Returns the report, and the directories that need another pass.
+    fn run(mut self, directories: &[PathBuf]) -> (ReportStore, SweepFailures) {
+        let mut failures = SweepFailures::new();
         for directory in directories {
             if let Err(error) = self.visit(directory) {
-                // It may just be open.
-                tracing::debug!(directory = %directory.display(), %error, "cannot sweep a copy");
-                is_done = false;
+                failures.insert(directory.clone(), error);
             }
         }
-        (self.report, is_done)
+        (self.report, failures)
     }
 
     fn visit(&mut self, directory: &Path) -> Result<(), CopyError> {
@@ -230,15 +232,15 @@ fn list_directories(store: &Path) -> io::Result<Vec<PathBuf>> {
 
 impl NodeTransfers {
     /// Deletes the directories that have a tombstone, and reports those that the state does not
-    /// know. Returns false if something is left to do.
-    pub(super) async fn sweep(&self, now: Timestamp) -> Result<bool, TransferError> {
+    /// know.
+    pub(super) async fn sweep(&self, now: Timestamp) -> Result<SweepFailures, TransferError> {
         let node = self.api.node.clone();
         // A later tombstone may be for a directory that is newer than the list.
         let tombstones: Vec<_> =
             self.state().tombstones_on(&node).map(|row| row.directory.clone()).collect();
 
         let mut report = ReportStore { deleted: tombstones, ..ReportStore::new(node) };
-        let mut is_done = true;
+        let mut failures = SweepFailures::new();
         if let Some(store) = self.find_store().await? {
             self.remove_abandoned_loaders().await?;
             let states = self.membership.state.clone();
@@ -246,7 +248,7 @@ impl NodeTransfers {
                 // Listing comes first, because a directory is created only after its row.
                 let directories = list_directories(&store)?;
                 let sweep = Sweep { state: &states.newest(), now, report };
-                let (mut report, is_done) = sweep.run(&directories);
+                let (mut report, failures) = sweep.run(&directories);
 
                 report.deleted.retain(|name| store.join(name).try_exists().is_ok_and(|is| !is));
                 if !report.deleted.is_empty() {
@@ -256,12 +258,12 @@ impl NodeTransfers {
                 }
                 Ok((report, failures))
             };
-            (report, is_done) = FileWorker::start(&self.api.node).await?.run(sweep).await?;
+            (report, failures) = FileWorker::start(&self.api.node).await?.run(sweep).await?;
         }
 
         if !report.deleted.is_empty() || !report.found.is_empty() {
             self.submit(Command::ReportStore(report)).await?;
         }
-        Ok(is_done)
+        Ok(failures)
     }
 }

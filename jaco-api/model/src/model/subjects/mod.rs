@@ -97,6 +97,10 @@ pub enum ProblemSubject {
     },
     /// The images of a deployment, compared with their tags.
     Images(DeploymentName),
+    /// The deletion of a volume.
+    Deletion(VolumeId),
+    /// The copies that a node must delete.
+    DeletedCopies(NodeName),
 }
 
 impl ProblemSubject {
@@ -138,6 +142,8 @@ impl fmt::Display for ProblemSubject {
             Self::Drain(node) => write!(f, "drain/{node}"),
             Self::Maintenance(deployment) => write!(f, "maintenance/{deployment}"),
             Self::LabelRoutes(deployment) => write!(f, "traefik/{deployment}"),
+            Self::Deletion(volume) => write!(f, "deletion/{volume}"),
+            Self::DeletedCopies(node) => write!(f, "deleted-copies/{node}"),
         }
     }
 }

@@ -85,13 +85,19 @@ fn is_about(problem: &ClusterProblem, subject: &ExplanationSubject) -> bool {
         ExplanationSubject::Volume(id) => {
             let promotion = OperatorAction::Promote { volume: id.clone() };
             return problem.concerns(&Subject::Volume(id.clone()))
+                || problem.concerns(&Subject::Deletion(id.clone()))
                 || problem.remedies.iter().any(|remedy| remedy.action == promotion);
         }
-        ExplanationSubject::Node(node) => {
-            [Subject::Node, Subject::Disk, Subject::Clock, Subject::Drain]
-                .map(|of| of(node.clone()))
-                .into()
-        }
+        ExplanationSubject::Node(node) => [
+            Subject::Node,
+            Subject::Disk,
+            Subject::Clock,
+            Subject::Drain,
+            Subject::State,
+            Subject::DeletedCopies,
+        ]
+        .map(|of| of(node.clone()))
+        .into(),
         _ => Vec::new(),
     };
     subjects.iter().any(|subject| problem.concerns(subject))

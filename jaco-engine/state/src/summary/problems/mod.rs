@@ -7,6 +7,7 @@
 mod authentication;
 mod clocks;
 mod cluster;
+mod deletions;
 mod edge;
 mod entrances;
 mod nodes;
@@ -193,6 +194,7 @@ pub fn find_symptoms(state: &State, now: Timestamp) -> Vec<Symptom> {
     let mut all = nodes::check_nodes(state, &of_deployments, now);
     all.extend(of_deployments);
     all.extend(clocks::check_clocks(state, now));
+    all.extend(deletions::check_deletions(state, now));
     all.extend(cluster::check_certificates(state, now));
     all.extend(cluster::check_targets(state));
     all.extend(edge::check_edge(state, now));

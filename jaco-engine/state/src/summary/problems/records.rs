@@ -39,7 +39,10 @@ pub(super) fn assess_subject(state: &State, subject: &ProblemSubject) -> Subject
         Subject::Node(name) => {
             state.node_named(name).map_or(SubjectHealth::Gone, |node| assess_node(state, node))
         }
-        Subject::Disk(name) | Subject::Clock(name) | Subject::Drain(name)
+        Subject::Disk(name)
+        | Subject::Clock(name)
+        | Subject::Drain(name)
+        | Subject::DeletedCopies(name)
             if state.node_named(name).is_none() =>
         {
             SubjectHealth::Gone

@@ -297,14 +297,22 @@ impl UpdateMonitoring {
 /// Removes what 0.1.2 cannot store.
 fn reduce_to_released(mut problem: ClusterProblem) -> ClusterProblem {
     use ProblemKind as Kind;
-    if matches!(
+    let is_released = matches!(
         problem.kind,
-        Kind::RequestsFailing
-            | Kind::ScheduleStalled
-            | Kind::Clock
-            | Kind::Maintenance
-            | Kind::Drain
-    ) {
+        Kind::NoLeader
+            | Kind::NodeDown
+            | Kind::DiskFilling
+            | Kind::RolloutFailed
+            | Kind::CrashLoop
+            | Kind::ServiceBlocked
+            | Kind::RouteDown
+            | Kind::RunFailed
+            | Kind::Certificate
+            | Kind::Backup
+            | Kind::Failover
+            | Kind::Notification
+    );
+    if !is_released {
         problem.kind = Kind::Other;
     }
     problem.remedies.clear();

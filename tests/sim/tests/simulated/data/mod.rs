@@ -3,6 +3,7 @@
 mod advice;
 mod applications;
 mod backups;
+mod deletions;
 mod drills;
 mod dumps;
 mod exposure;

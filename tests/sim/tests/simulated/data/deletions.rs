@@ -1,0 +1,112 @@
+//! Tests deletions that a node cannot finish.
+
+use std::sync::Arc;
+
+use jaco_api::model::{ContainerSpec, Mount, ProblemKind};
+use jaco_client::MoveOptions;
+use jaco_runtime::{
+    container::{ContainerRequest, ContainerRuntime as _, VolumeRequest},
+    testing::Op,
+};
+
+use super::*;
+
+/// Longer than a deletion may take.
+const STUCK_TIME: Duration = Duration::from_mins(6);
+
+async fn list_stuck(shop: &Shop) -> Vec<String> {
+    let mut problems = shop.client().problems().await.unwrap();
+    problems.retain(|problem| problem.kind == ProblemKind::DeletionStuck);
+    problems.into_iter().map(|problem| problem.title).collect()
+}
+
+/// Describes a container that somebody has started by hand on the shop's volume.
+fn describe_stranger() -> ContainerRequest {
+    let mounts = vec![Mount::volume("jaco_shop_data", "/data")];
+    let spec = ContainerSpec { image: "postgres:15".to_owned(), mounts, ..Default::default() };
+    ContainerRequest {
+        name: "stranger".to_owned(),
+        labels: Default::default(),
+        spec: Arc::new(spec),
+        networks: Vec::new(),
+        files: Vec::new(),
+        lead: None,
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_that_a_foreign_container_keeps_is_reported_until_it_is_gone() {
+    for is_purged in [false, true] {
+        let shop = Shop::with(&pinned(database(&["data"]), "b"), &json!({})).await;
+        let engine = shop.site.cluster.host(1).engine();
+        let stranger = engine.foreign(describe_stranger()).await.unwrap();
+
+        if is_purged {
+            shop.client().purge(&name("shop")).await.unwrap();
+        } else {
+            shop.client().delete(&name("shop"), true).await.unwrap();
+        }
+        sleep(Duration::from_mins(2)).await;
+        assert_eq!(list_stuck(&shop).await, Vec::<String>::new());
+        sleep(STUCK_TIME - Duration::from_mins(2)).await;
+        assert_eq!(list_stuck(&shop).await, ["b has not deleted shop/data"]);
+
+        engine.remove_behind(&stranger);
+        sleep(Duration::from_mins(1)).await;
+        assert_eq!(shop.client().problems().await.unwrap(), []);
+        assert!(shop.site.state().deployment(&name("shop")).is_none());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_copy_that_stays_on_its_disk_is_reported() {
+    let shop = Shop::with(&pinned(database(&["data"]), "b"), &json!({})).await;
+    shop.write("shop/data", "rows");
+    shop.delete(true).await;
+    let trash = shop.client().trash().await.unwrap().remove(0);
+
+    // A directory that is locked cannot be deleted.
+    let data = shop.site.locate_copy(&trash.node, &trash.id);
+    let lock = fs::File::open(data.parent().unwrap()).unwrap();
+    lock.lock().unwrap();
+    shop.volume("shop/data").purge(&Default::default()).await.unwrap();
+    sleep(STUCK_TIME).await;
+    assert_eq!(list_stuck(&shop).await, ["b has not deleted copies that were removed"]);
+
+    drop(lock);
+    shop.wait_until("the deletion", |state| state.tombstones_on(&trash.node).count() == 0).await;
+    assert_eq!(list_stuck(&shop).await, Vec::<String>::new());
+    assert!(!data.exists());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retired_volume_that_returns_without_labels_does_not_block_its_node() {
+    let mut shop = Shop::with(&database(&["data"]), &json!({})).await;
+    shop.write("shop/data", "rows");
+    let source = shop.node_of("shop/data");
+    let at = shop.site.find_host(&source);
+    let target = host_name((at + 1) % 3);
+
+    // The power fails while the engine removes the emptied volume.
+    let engine = shop.site.cluster.host(at).engine().clone();
+    engine.delay(Op::RemoveVolume, Duration::from_secs(15));
+    shop.volume("shop/data")
+        .start_move(&MoveOptions::new().with_target_node(target))
+        .await
+        .unwrap();
+    shop.wait_until("the removal", |_| engine.count(Op::RemoveVolume) > 0).await;
+    shop.site.switch_off(at).await;
+
+    // The engine has forgotten the labels, but finds the directory again.
+    engine.delay(Op::RemoveVolume, Duration::ZERO);
+    let unlabelled = VolumeRequest { name: "jaco_shop_data".into(), ..VolumeRequest::default() };
+    engine.remove_volume(&unlabelled.name).await.unwrap();
+    engine.create_volume(&unlabelled).await.unwrap();
+    engine.delay(Op::RemoveVolume, Duration::from_secs(5));
+    shop.site.switch_on(at).await;
+    shop.wait_until("the end", |state| state.transfers().all(VolumeTransfer::has_ended)).await;
+
+    let back = MoveOptions::new().with_target_node(source.clone());
+    shop.finish(shop.volume("shop/data").start_move(&back).await).await;
+    assert_eq!((shop.node_of("shop/data"), shop.read("shop/data")), (source, "rows".to_owned()));
+}
