@@ -21,8 +21,11 @@ const MAX_RUN_TIME: Duration = Duration::from_secs(900);
 /// their own.
 pub fn lower_priority() {
     const NICENESS: i32 = 5;
-    // Without it, a simulation only disturbs others.
-    let _ = rustix::process::nice(NICENESS);
+    // Without it, a simulation only disturbs others. A test with several clusters must not sink
+    // further with each, so the value is absolute.
+    if rustix::process::getpriority_process(None).is_ok_and(|current| current < NICENESS) {
+        let _ = rustix::process::setpriority_process(None, NICENESS);
+    }
 }
 
 /// What a seed determines.
