@@ -1,4 +1,4 @@
-//! Collects the requests and the clocks that nodes report to the leader, on its monotonic clock.
+//! Collects the requests, clocks and digests that nodes report to the leader, on its monotonic clock.
 //!
 //! A new leader begins without them. It loses at most a minute of evidence, because the findings
 //! are in the state.
@@ -6,14 +6,18 @@
 use std::sync::Mutex;
 
 use jaco_api::{
-    model::{NodeId, Timestamp},
+    model::{Digest, NodeId, Timestamp},
     pb,
     sync::LockExt,
 };
 use jaco_state::traffic::{RequestTrials, TrafficHistory};
 use tokio::time::Instant;
 
-use crate::{command::ProblemChange, state::State, summary::problems::ClockHistory};
+use crate::{
+    command::ProblemChange,
+    state::{State, StateDigest},
+    summary::problems::{ClockHistory, DigestHistory},
+};
 
 /// The recent reports of all nodes.
 #[derive(Debug)]
@@ -21,11 +25,17 @@ pub struct NodeObservations {
     began: Instant,
     traffic: Mutex<TrafficHistory>,
     clocks: Mutex<ClockHistory>,
+    digests: Mutex<DigestHistory>,
 }
 
 impl Default for NodeObservations {
     fn default() -> Self {
-        Self { began: Instant::now(), traffic: Mutex::default(), clocks: Mutex::default() }
+        Self {
+            began: Instant::now(),
+            traffic: Mutex::default(),
+            clocks: Mutex::default(),
+            digests: Mutex::default(),
+        }
     }
 }
 
@@ -36,6 +46,7 @@ impl NodeObservations {
         node: NodeId,
         traffic: Option<pb::TrafficReport>,
         clock: Option<pb::ClockReport>,
+        digest: Option<pb::DigestReport>,
     ) {
         let elapsed = self.began.elapsed();
         if let Some(report) = traffic {
@@ -44,10 +55,17 @@ impl NodeObservations {
         if let Some(pb::ClockReport { now, jump_ms }) = clock {
             self.clocks.lock_anyway().record(node, Timestamp(now), jump_ms, elapsed);
         }
+        // A later version may use a digest of another length.
+        if let Some(pb::DigestReport { index, digest, version }) = digest
+            && let Ok(digest) = digest.try_into().map(Digest)
+        {
+            let own = StateDigest { index, digest };
+            self.digests.lock_anyway().record(node, version, own, elapsed);
+        }
     }
 
-    /// Returns the changes that bring the failing entrances and the wrong clocks in the state up to
-    /// date.
+    /// Returns the changes that bring the records of failing entrances, wrong clocks and differing
+    /// states up to date.
     pub fn judge(&self, state: &State, now: Timestamp) -> Vec<ProblemChange> {
         let elapsed = self.began.elapsed();
         let mut traffic = self.traffic.lock_anyway();
@@ -55,6 +73,7 @@ impl NodeObservations {
 
         let mut changes = traffic.judge_entrances(state, now, elapsed.as_secs());
         changes.extend(self.clocks.lock_anyway().judge(state, elapsed));
+        changes.extend(self.digests.lock_anyway().judge(state, elapsed));
         changes
     }
 

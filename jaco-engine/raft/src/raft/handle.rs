@@ -25,6 +25,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{
     addresses::LearnedAddresses,
     contacts::Contacts,
+    digests::{CheckpointSlot, StateDigester},
     error::RaftError,
     follow::{StatusSource, follow_status},
     hand_over::hand_over_while_blocked,
@@ -65,6 +66,7 @@ struct RaftParts {
     writer: Arc<RaftLogWriter>,
     clock: Arc<dyn Clock>,
     state: StateWatch,
+    checkpoint: CheckpointSlot,
     status: watch::Receiver<RaftStatus>,
     status_task: JoinHandle<()>,
     _hand_over_task: AbortOnDropHandle<()>,
@@ -97,6 +99,7 @@ impl Raft {
             .await
             .map_err(|e| RaftError::Stopped(e.into()))??;
         let halt = machine.halt();
+        let checkpoint = machine.checkpoint();
         let known = Arc::new(OnceLock::new());
         let contacts = Contacts::default();
         let learned = LearnedAddresses::default();
@@ -132,6 +135,7 @@ impl Raft {
             writer,
             clock,
             state,
+            checkpoint,
             status,
             status_task,
             _hand_over_task: AbortOnDropHandle::new(hand_over),
@@ -177,6 +181,13 @@ impl Raft {
     #[must_use]
     pub fn state(&self) -> StateWatch {
         self.inner.state.subscribe()
+    }
+
+    /// Creates the source of the digests that this node reports. A node must have only one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn create_digester(&self) -> StateDigester {
+        StateDigester::new(self.inner.storage.clone(), self.state(), self.inner.checkpoint.clone())
     }
 
     /// Returns a subscription to this node's view of the group.

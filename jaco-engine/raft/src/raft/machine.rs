@@ -17,6 +17,7 @@ use openraft::{
 };
 
 use super::{
+    digests::CheckpointSlot,
     error::{RaftError, io_error},
     format,
     snapshots::SnapshotStore,
@@ -42,6 +43,7 @@ pub(crate) struct StateMachine {
     last_applied: Option<LogId>,
     membership: StoredMembership,
     halt: Halt,
+    checkpoint: CheckpointSlot,
 }
 
 impl StateMachine {
@@ -61,12 +63,17 @@ impl StateMachine {
             last_applied: meta.last_log_id,
             membership: meta.last_membership,
             halt: Halt::default(),
+            checkpoint: CheckpointSlot::default(),
         };
         Ok((machine, watch))
     }
 
     pub(super) fn halt(&self) -> Halt {
         self.halt.clone()
+    }
+
+    pub(super) fn checkpoint(&self) -> CheckpointSlot {
+        self.checkpoint.clone()
     }
 
     fn apply_entry(&mut self, entry: Entry) -> Result<Reply, RaftError> {
@@ -90,6 +97,7 @@ impl StateMachine {
             }
         };
         self.last_applied = Some(entry.log_id);
+        self.checkpoint.offer(&self.state);
         Ok(reply)
     }
 

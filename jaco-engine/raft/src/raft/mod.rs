@@ -6,6 +6,7 @@
 mod addresses;
 mod compat;
 mod contacts;
+mod digests;
 mod enrol;
 mod error;
 mod follow;
@@ -32,6 +33,8 @@ pub mod voters;
 mod writer;
 
 pub use compat::*;
+#[doc(hidden)]
+pub use digests::StateDigester;
 pub use error::{FormatError, RaftError};
 pub use grpc::GrpcTransport;
 pub use handle::Raft;

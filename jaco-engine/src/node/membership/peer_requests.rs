@@ -127,7 +127,7 @@ impl NodePeerRequestHandler {
         };
         self.sessions.heard(caller, load.unwrap_or_default());
         if claim == Claim::Confirmed || has_known_address {
-            self.sessions.observations().record(caller, beat.traffic, beat.clock);
+            self.sessions.observations().record(caller, beat.traffic, beat.clock, beat.digest);
         }
         let unconfirmed = claim == Claim::Unconfirmed;
         Ok(PeerAnswer::Heartbeat(pb::HeartbeatReply { unconfirmed, ..reply }))

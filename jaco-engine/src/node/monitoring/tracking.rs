@@ -114,6 +114,9 @@ fn log_update(update: &UpdateMonitoring) {
             }
             ProblemChange::Close(id) => tracing::info!(id, "closed a problem"),
             ProblemChange::ExpireSilence(id, _) => tracing::info!(id, "a silence has expired"),
+            ProblemChange::SetStateDifference(node, Some(difference)) => {
+                tracing::error!(%node, ?difference, "the state of a node differs from the others");
+            }
             _ => {}
         }
     }

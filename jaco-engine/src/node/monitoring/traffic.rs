@@ -1,4 +1,5 @@
-//! Adds to each heartbeat what this node's clients have got, and what its clock says.
+//! Adds to each heartbeat what this node's clients have got, what its clock says, and the digest of
+//! its state.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -7,6 +8,7 @@ use std::{
 };
 
 use jaco_api::{
+    build,
     model::{ProblemSubject, ReplicaId, RequestOutcomes, Timestamp},
     pb,
     sync::LockExt,
@@ -14,7 +16,10 @@ use jaco_api::{
 use jaco_state::traffic::{TrafficReport, find_judged_version};
 
 use super::{NodeMonitoring, checks::CheckResults};
-use crate::{clock::Clock, node::ingress::served::NodeIngress, rpc::Membership, state::State};
+use crate::{
+    clock::Clock, node::ingress::served::NodeIngress, raft::StateDigester, rpc::Membership,
+    state::State,
+};
 
 /// A wall clock that moves by less than this against the monotonic one has only been adjusted.
 const MIN_JUMP_MS: u64 = 5_000;
@@ -64,6 +69,7 @@ pub(in crate::node) struct HeartbeatReporter {
     /// The state at the previous report.
     previous: Arc<State>,
     jumps: ClockJumps,
+    digester: StateDigester,
 }
 
 impl HeartbeatReporter {
@@ -74,7 +80,9 @@ impl HeartbeatReporter {
         clock: Arc<dyn Clock>,
     ) -> Self {
         let previous = membership.state.newest();
-        Self { membership, monitoring, source, clock, previous, jumps: ClockJumps::default() }
+        let jumps = ClockJumps::default();
+        let digester = membership.raft.create_digester();
+        Self { membership, monitoring, source, clock, previous, jumps, digester }
     }
 
     pub(in crate::node) fn add_reports(&mut self, heartbeat: &mut pb::HeartbeatRequest) {
@@ -83,6 +91,12 @@ impl HeartbeatReporter {
         let now = self.clock.now();
         let jump_ms = self.jumps.measure(now, self.clock.uptime());
         heartbeat.clock = Some(pb::ClockReport { now: now.0, jump_ms });
+
+        heartbeat.digest = self.digester.poll().map(|own| pb::DigestReport {
+            index: own.index,
+            digest: own.digest.0.to_vec(),
+            version: build::full_version().to_owned(),
+        });
     }
 
     fn report_traffic(&mut self) -> TrafficReport {

@@ -8,7 +8,7 @@ mod certificates;
 #[cfg(any(test, feature = "testing"))]
 mod compare;
 mod compat;
-
+mod digest;
 mod edge;
 mod entrances;
 mod failed_replicas;
@@ -56,7 +56,7 @@ use jaco_model::model::{
 pub use addresses::AddressCount;
 pub(crate) use addresses::ReleasedAddress;
 pub use certificates::{Issuance, Published};
-
+pub use digest::StateDigest;
 pub use edge::{AddressAssignment, AddressTenure, EdgeReport, EdgeState, FloatingReport};
 pub use entrances::ServedEntrance;
 pub use fence::{JOB_FENCE_DELAY, is_cut_off};
@@ -67,7 +67,8 @@ pub use listeners::{ClosedListeners, port_name};
 pub(crate) use modes::DeploymentMode;
 pub use modes::PreviewLease;
 pub use monitoring::{
-    EntranceFailure, FailingEntrance, MonitoringState, OpenProblem, StoredTarget, WrongClock,
+    EntranceFailure, FailingEntrance, MonitoringState, OpenProblem, StateDifference, StoredTarget,
+    WrongClock,
 };
 pub(crate) use owners::list_claims;
 pub use owners::{ResourceUsers, covers};

@@ -46,6 +46,9 @@ pub struct MonitoringState {
     /// The nodes whose clocks are wrong.
     #[serde(default, skip_serializing_if = "is_default")]
     pub wrong_clocks: BTreeMap<NodeId, WrongClock>,
+    /// The nodes whose states differ from other nodes' states.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub state_differences: BTreeMap<NodeId, StateDifference>,
     /// The time of the last revision of each deployment that needs no message any more. It is kept
     /// only while a target wants messages about deploys.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -114,6 +117,17 @@ pub struct WrongClock {
     pub offset_ms: i64,
     /// True if that is compared with its own past, because no other clock can be trusted.
     pub has_jumped: bool,
+}
+
+/// The finding that a node has computed another state from the log than other nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StateDifference {
+    /// The raft index at which the leader has noticed it.
+    pub index: u64,
+    /// The nodes that had other states there.
+    pub others: BTreeSet<NodeId>,
+    /// False if no state was the most common one, so that this node may be right.
+    pub is_outvoted: bool,
 }
 
 /// A target of notifications.

@@ -57,6 +57,8 @@ named_enum! {
         Repository = "repository",
         /// Newer images are not installed, or their registry cannot be asked.
         ImagesOutdated = "images_outdated",
+        /// A node has computed another cluster state from the log than other nodes.
+        StateDiffers = "state_differs",
         /// A node does not delete a volume or a copy that was removed.
         DeletionStuck = "deletion_stuck",
     }

@@ -62,6 +62,7 @@ impl ProblemSubject {
                 let (repo, label) = name.split_once('/')?;
                 ProblemSubject::Stack { repo: repo.parse().ok()?, label: label.to_owned() }
             }
+            ("state", _) => ProblemSubject::State(name.parse().ok()?),
             ("deletion", _) => ProblemSubject::Deletion(name.into()),
             ("deleted-copies", _) => ProblemSubject::DeletedCopies(name.parse().ok()?),
             ("traefik", _) => ProblemSubject::LabelRoutes(name.parse().ok()?),

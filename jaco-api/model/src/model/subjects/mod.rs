@@ -97,6 +97,8 @@ pub enum ProblemSubject {
     },
     /// The images of a deployment, compared with their tags.
     Images(DeploymentName),
+    /// The cluster state as a node has it.
+    State(NodeName),
     /// The deletion of a volume.
     Deletion(VolumeId),
     /// The copies that a node must delete.
@@ -142,6 +144,7 @@ impl fmt::Display for ProblemSubject {
             Self::Drain(node) => write!(f, "drain/{node}"),
             Self::Maintenance(deployment) => write!(f, "maintenance/{deployment}"),
             Self::LabelRoutes(deployment) => write!(f, "traefik/{deployment}"),
+            Self::State(node) => write!(f, "state/{node}"),
             Self::Deletion(volume) => write!(f, "deletion/{volume}"),
             Self::DeletedCopies(node) => write!(f, "deleted-copies/{node}"),
         }

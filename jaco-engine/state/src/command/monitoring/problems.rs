@@ -6,7 +6,9 @@ use jaco_model::model::{
 use serde::{Deserialize, Serialize};
 
 use super::messages;
-use crate::state::{FailingEntrance, OpenProblem, Transaction, WrongClock, payload};
+use crate::state::{
+    FailingEntrance, OpenProblem, StateDifference, Transaction, WrongClock, payload,
+};
 
 /// The number of closed problems that are kept.
 const MAX_CLOSED: usize = 200;
@@ -28,6 +30,8 @@ pub enum ProblemChange {
     SetEntrance(String, Option<FailingEntrance>),
     /// Records that the clock of a node is wrong, or that it no longer is.
     SetClock(NodeId, Option<WrongClock>),
+    /// Records that the state of a node differs from the others, or that it no longer does.
+    SetStateDifference(NodeId, Option<StateDifference>),
 }
 
 impl ProblemChange {
@@ -69,6 +73,12 @@ impl ProblemChange {
             }
             Self::SetClock(node, None) => {
                 state.wrong_clocks.remove(node);
+            }
+            Self::SetStateDifference(node, Some(difference)) => {
+                state.state_differences.insert(*node, difference.clone());
+            }
+            Self::SetStateDifference(node, None) => {
+                state.state_differences.remove(node);
             }
         }
     }

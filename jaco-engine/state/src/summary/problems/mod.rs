@@ -8,6 +8,7 @@ mod authentication;
 mod clocks;
 mod cluster;
 mod deletions;
+mod digests;
 mod edge;
 mod entrances;
 mod nodes;
@@ -26,6 +27,7 @@ mod volumes;
 use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
 
 pub use clocks::ClockHistory;
+pub use digests::DigestHistory;
 use jaco_model::model::{
     ClusterProblem, DeploymentName, ProblemKind, ProblemSubject, Remedy, Replica, Sealed,
     Timestamp, is_deceptive,
@@ -194,6 +196,7 @@ pub fn find_symptoms(state: &State, now: Timestamp) -> Vec<Symptom> {
     let mut all = nodes::check_nodes(state, &of_deployments, now);
     all.extend(of_deployments);
     all.extend(clocks::check_clocks(state, now));
+    all.extend(digests::check_digests(state, now));
     all.extend(deletions::check_deletions(state, now));
     all.extend(cluster::check_certificates(state, now));
     all.extend(cluster::check_targets(state));

@@ -42,6 +42,7 @@ pub(super) fn assess_subject(state: &State, subject: &ProblemSubject) -> Subject
         Subject::Disk(name)
         | Subject::Clock(name)
         | Subject::Drain(name)
+        | Subject::State(name)
         | Subject::DeletedCopies(name)
             if state.node_named(name).is_none() =>
         {

@@ -2,6 +2,7 @@
 //! these situations.
 
 mod cron;
+mod digests;
 mod engines;
 mod failover;
 mod idle;
