@@ -105,6 +105,11 @@ impl SimulatedDisk {
     pub fn set_broken(&self) {
         self.lock().broken = true;
     }
+    /// Lets writes succeed again after [`Self::set_broken`].
+    #[doc(hidden)]
+    pub fn repair(&self) {
+        self.lock().broken = false;
+    }
     /// Lets the process have too many open files, or few enough again. Snapshots cannot be read while it has too many.
     pub fn set_out_of_files(&self, out_of_files: bool) {
         self.lock().out_of_files = out_of_files;

@@ -34,6 +34,9 @@ pub enum Fault {
     SlowDisk(usize, Duration, Duration),
     /// Fills the disk of a host.
     FullDisk(usize, Duration),
+    /// Makes every write to the disk of a host fail with an I/O error, which stops its node. The node
+    /// starts again when the disk works.
+    BrokenDisk(usize, Duration),
     /// Makes the engine of a host stop responding.
     HangEngine(usize, Duration),
     /// Disconnects the engine of a host; its containers keep running.
@@ -74,7 +77,7 @@ const OPS: [(u32, Op); 8] = [
 
 impl Fault {
     /// The number of kinds.
-    pub const KINDS: usize = 22;
+    pub const KINDS: usize = 23;
 
     pub(super) fn draw(rng: &mut StdRng, hosts: usize) -> Self {
         let host = rng.random_range(0..hosts);

@@ -97,6 +97,7 @@ impl Scenario {
             at += Duration::from_millis(rng.random_range(trouble / 4..=trouble * 2));
         }
         events.extend(timed(seed, hosts, length));
+        events.extend(break_disks(seed, hosts, length));
         Self {
             seed,
             members,
@@ -145,6 +146,24 @@ fn labelled(seed: u64, hosts: usize, length: Duration) -> Vec<(Duration, Event)>
         events.push((at, Event::Operate(operation, rng.random_range(0..hosts))));
         operation = Operation::draw_labelled(&mut rng);
         at += span(&mut rng, 20, 5_000);
+    }
+    events
+}
+
+/// Returns the I/O errors, which the seeds that end in 8 have. Uses its own generator, so that the
+/// rest of the scenario stays the same.
+fn break_disks(seed: u64, hosts: usize, length: Duration) -> Vec<(Duration, Event)> {
+    let mut events = Vec::new();
+    if seed % 10 != 8 {
+        return events;
+    }
+
+    let mut rng = StdRng::seed_from_u64(seed.rotate_left(32));
+    let mut at = span(&mut rng, 2_000, 15_000);
+    while at < length {
+        let fault = Fault::BrokenDisk(rng.random_range(0..hosts), span(&mut rng, 50, 12_000));
+        events.push((at, Event::Inject(fault)));
+        at += span(&mut rng, 2_000, 25_000);
     }
     events
 }

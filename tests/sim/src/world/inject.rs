@@ -23,6 +23,7 @@ pub(super) enum Undo {
     RestoreLinks(usize),
     FastDisk(usize),
     EmptyDisk(usize),
+    RepairDisk(usize),
     ResumeEngine(usize),
     ReconnectEngine(usize),
     RestoreEngineSpeed(usize, Op),
@@ -87,6 +88,10 @@ impl World {
             Fault::FullDisk(host, time) => {
                 self.cluster.host(host).disk().set_full(true);
                 self.later(time, Undo::EmptyDisk(host));
+            }
+            Fault::BrokenDisk(host, time) => {
+                self.cluster.host(host).disk().set_broken();
+                self.later(time, Undo::RepairDisk(host));
             }
             Fault::HangEngine(..)
             | Fault::DisconnectEngine(..)
@@ -260,6 +265,11 @@ impl World {
                 self.cluster.host(host).disk().set_flush(Duration::ZERO, Duration::ZERO);
             }
             Undo::EmptyDisk(host) => self.cluster.host(host).disk().set_full(false),
+            Undo::RepairDisk(host) => {
+                self.cluster.crash(host).await;
+                self.cluster.host(host).disk().repair();
+                return self.start(host).await;
+            }
             Undo::ResumeEngine(host) => self.cluster.host(host).set_engine_hangs(false),
             Undo::ReconnectEngine(host) => {
                 self.cluster.host(host).engine().reconnect();
@@ -271,8 +281,12 @@ impl World {
         Ok(())
     }
 
+    pub(super) fn has_broken_disk(&self, host: usize) -> bool {
+        self.undo.iter().any(|(_, undo)| *undo == Undo::RepairDisk(host))
+    }
+
     /// Returns true if the node of a host can kill containers: it runs, belongs to the cluster, and its
-    /// engine responds without delay.
+    /// engine responds without delay. A node with a broken disk may have stopped by itself.
     #[must_use]
     pub fn can_kill(&self, host: usize) -> bool {
         let engine_ails = self.undo.iter().any(|(_, undo)| match undo {
@@ -281,7 +295,9 @@ impl World {
             | Undo::RestoreEngineSpeed(at, _) => *at == host,
             _ => false,
         });
-        self.cluster.host(host).membership().is_some() && !engine_ails
+        self.cluster.host(host).membership().is_some()
+            && !engine_ails
+            && !self.has_broken_disk(host)
     }
 
     /// Ends all remaining faults and corrects the clocks.

@@ -215,6 +215,10 @@ impl World {
 
     /// Starts the node of a host.
     pub(crate) async fn start(&mut self, at: usize) -> Result<(), WorldError> {
+        // The end of that fault starts the node.
+        if self.has_broken_disk(at) {
+            return Ok(());
+        }
         let started = self.cluster.start(at).await;
         started.map_err(|source| WorldError::Start { host: at, source })?;
         let host = self.cluster.host(at);

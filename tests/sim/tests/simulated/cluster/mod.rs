@@ -2,6 +2,7 @@
 //! these situations.
 
 mod cron;
+mod damaged_files;
 mod digests;
 mod engines;
 mod failover;
