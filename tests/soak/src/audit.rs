@@ -7,6 +7,7 @@ use serde_json::Value;
 use crate::{
     Result, SoakError,
     ledger::{Period, parse_announced_loss},
+    procedures::Procedure,
     report::{Report, format_time},
     site::{Site, insist},
 };
@@ -65,18 +66,23 @@ pub(crate) struct Auditor<'a> {
     report: &'a Report,
     /// The copies that the last round has set aside.
     kept: Vec<ListedCopy>,
+    /// The ids of the copies that the audit has removed.
+    removed: BTreeSet<String>,
 }
 
 impl<'a> Auditor<'a> {
     pub(crate) fn new(site: &'a Site, report: &'a Report) -> Self {
-        Self { site, report, kept: Vec::new() }
+        Self { site, report, kept: Vec::new(), removed: BTreeSet::new() }
     }
 
-    /// Checks a settled cluster. `rewound` is the period whose writes the operator has discarded.
-    pub(crate) fn check(&mut self, rewound: Option<Period>) -> Result<()> {
+    /// Checks a settled cluster after a procedure. `rewound` is the period whose writes the
+    /// operator has discarded.
+    pub(crate) fn check(&mut self, last: Option<Procedure>, rewound: Option<Period>) -> Result<()> {
         check_daemons(self.site)?;
         self.check_writes(rewound)?;
-        self.check_kept_copies()?;
+        self.check_removed_copies(last)?;
+        self.check_kept_copies(last)?;
+        self.check_forbidden_problems()?;
 
         let Some(began) = self.site.ledger().find_silent_outage() else { return Ok(()) };
         let began = format_time(began);
@@ -119,12 +125,40 @@ impl<'a> Auditor<'a> {
         expect_none_missing(&missing, "the diverged copy")
     }
 
+    /// Checks that no removed copy has come back, as it would if its deletion were not flushed.
+    fn check_removed_copies(&mut self, last: Option<Procedure>) -> Result<()> {
+        // A node that is removed by force keeps the copies that it has not deleted yet.
+        if last == Some(Procedure::ReplaceNode) {
+            self.removed.clear();
+        }
+
+        let listed = list_copies(self.site)?;
+        match listed.iter().find(|copy| self.removed.contains(&copy.id)) {
+            Some(copy) => {
+                Err(SoakError::Inconsistency(format!("a removed copy has returned: {copy:?}")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Checks that no problem is listed that none of the faults can explain.
+    fn check_forbidden_problems(&self) -> Result<()> {
+        let problems = insist("the list of problems", || self.site.list("problems"))?;
+        let is_forbidden = |problem: &&Value| {
+            matches!(problem["kind"].as_str(), Some("state_differs" | "deletion_stuck"))
+        };
+        match problems.iter().find(is_forbidden) {
+            Some(problem) => Err(SoakError::Inconsistency(problem.to_string())),
+            None => Ok(()),
+        }
+    }
+
     /// Checks that the copies that were set aside have survived a round, and then removes them.
-    fn check_kept_copies(&mut self) -> Result<()> {
+    fn check_kept_copies(&mut self, last: Option<Procedure>) -> Result<()> {
+        let may_be_taken = last.is_some_and(Procedure::may_take_expiring_copies);
         let listed = list_copies(self.site)?;
         for ListedCopy { id, role, expires, .. } in &self.kept {
-            // Such a copy goes with its volume or its node, or is used up by a rollback.
-            if *expires && !listed.iter().any(|copy| copy.id == *id) {
+            if may_be_taken && *expires && !listed.iter().any(|copy| copy.id == *id) {
                 continue;
             }
 
@@ -132,6 +166,7 @@ impl<'a> Auditor<'a> {
             let read = self.run(&format!("{export}; tar -tf copy.tar | grep global/pg_control"));
             read.map_err(|error| SoakError::Lost(format!("the {role} copy {id}: {error}")))?;
             self.run(&format!("volume remove {id} --purge"))?;
+            self.removed.insert(id.clone());
             self.report.count("Kept copies that were read back".to_owned(), 1);
         }
 

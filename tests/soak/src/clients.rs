@@ -8,6 +8,7 @@ use std::{
 };
 
 use jaco_harness::{Daemon, http_post};
+use serde_json::Value;
 
 use crate::{ledger::Request, pause, report::Report, resources::Usage, site::Site};
 
@@ -49,6 +50,14 @@ pub(crate) fn count_in_raft(node: &Daemon, mut count: u64, is_over: &AtomicBool)
     count
 }
 
+/// Returns whether a problem tells the operator that the application is down.
+fn explains_outage(problem: &Value) -> bool {
+    let mut deployments = problem["deployments"].as_array().into_iter().flatten();
+    // A node without a leader cannot know what is affected.
+    let is_relevant = problem["kind"] == "no_leader" || deployments.any(|name| name == "ledger");
+    is_relevant && problem["critical"] == true && problem["recovered_at"].is_null()
+}
+
 /// Watches the problems that one node lists, and returns the usage of its daemon over time.
 pub(crate) fn monitor(
     site: &Site,
@@ -67,7 +76,7 @@ pub(crate) fn monitor(
         let mut is_explained = site.is_closed.load(Relaxed);
         let mut listed = BTreeSet::new();
         for problem in problems.as_array().into_iter().flatten() {
-            is_explained |= problem["critical"] == true && problem["recovered_at"].is_null();
+            is_explained |= explains_outage(problem);
             let id = problem["id"].to_string();
             if !known.contains(&id) && node.name == site.first().name {
                 report.note(&format!("  problem: {}: {}", problem["title"], problem["cause"]));

@@ -19,6 +19,9 @@ pub enum SoakError {
     /// A daemon uses more and more of something.
     #[error("growth: {0}")]
     Growth(String),
+    /// The cluster has got into a state that no fault excuses.
+    #[error("inconsistency: {0}")]
+    Inconsistency(String),
     /// A command has printed something that the soak does not understand.
     #[error("unexpected output: {0}")]
     Output(String),

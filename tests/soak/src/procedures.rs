@@ -39,7 +39,7 @@ pub(crate) enum Impact {
     Interruption,
     /// The application is down until the procedure ends.
     Closure,
-    /// The writes since the start of the procedure are discarded.
+    /// The writes between the first and the last step of the procedure are discarded.
     Rewind,
 }
 
@@ -151,6 +151,12 @@ impl Procedure {
         Self::SafetyPoint,
     ];
 
+    /// Returns whether copies with an expiry time may go: with their volume, with their node, or
+    /// because a rollback uses them up.
+    pub(crate) fn may_take_expiring_copies(self) -> bool {
+        matches!(self, Self::Trash | Self::ReplaceNode | Self::SafetyPoint)
+    }
+
     pub(crate) fn plan(self, situation: &Situation) -> Plan {
         let impact = match self {
             Self::RotateKey | Self::Move | Self::Drain | Self::ReplaceNode | Self::Upgrade => {
@@ -209,6 +215,7 @@ impl Procedure {
                 jaco("logs ledger/db --tail 5"),
                 jaco("run ledger/tick -- date"),
                 jaco("doctor --no-repair"),
+                jaco("doctor --report bundle.json"),
                 jaco("image prune"),
                 jaco("backup --output cluster.tar.gz"),
             ],

@@ -15,6 +15,7 @@ use crate::{
     clients::count_in_raft,
     faults::Fault,
     hardware::Hardware,
+    ledger::Period,
     pause,
     procedures::{Action, Impact, Plan, Step},
     report::Report,
@@ -41,13 +42,13 @@ pub(crate) struct Round<'a> {
 }
 
 impl Round<'_> {
-    /// Takes all steps, and waits until the application works.
+    /// Takes all steps, and waits until the application works. Returns the period of the steps.
     pub(crate) fn play(
         &self,
         plan: &Plan,
         strike: Option<&Strike>,
         mut hardware: Option<&mut Hardware<'_>>,
-    ) -> Result<()> {
+    ) -> Result<Period> {
         self.seat.machine.run_script(&plan.preparation)?;
         self.site.is_closed.store(plan.impact == Impact::Closure, Relaxed);
         for (index, step) in plan.steps.iter().enumerate() {
@@ -56,6 +57,7 @@ impl Round<'_> {
                 None => self.take(step)?,
             }
         }
+        let period = self.began..SystemTime::now();
         self.site.is_closed.store(false, Relaxed);
         self.site.settle()?;
 
@@ -67,7 +69,7 @@ impl Round<'_> {
                 "a request failed without a fault: {request:?}"
             )));
         }
-        Ok(())
+        Ok(period)
     }
 
     fn act(&self, action: &Action) -> Result<()> {

@@ -177,16 +177,16 @@ impl Soak {
             report.note(&format!("round {number}: {procedure:?}, from {}", seat.name));
             report.count(format!("Procedure: {procedure:?}"), 1);
             let round = Round { site, report, seat, began: SystemTime::now() };
-            round.play(&plan, strike.as_ref(), hardware.as_mut())?;
+            let period = round.play(&plan, strike.as_ref(), hardware.as_mut())?;
 
-            auditor
-                .check((plan.impact == Impact::Rewind).then(|| round.began..SystemTime::now()))?;
+            let rewound = (plan.impact == Impact::Rewind).then_some(period);
+            auditor.check(Some(procedure), rewound)?;
             if self.planted == Some(PlantedBug::DeletedCopy) {
                 auditor.plant_deleted_copies()?;
             }
         }
         // This reads the copies of the last round.
-        auditor.check(None)?;
+        auditor.check(None, None)?;
         auditor.check_problems_end()
     }
 
