@@ -127,3 +127,16 @@ fn every_link_between_pages_leads_somewhere() {
     }
     assert!(broken.is_empty(), "{broken:#?}");
 }
+
+#[test]
+fn every_test_behind_a_guarantee_exists() {
+    let text = fs::read_to_string(page("guarantees.md")).unwrap();
+    let links = text.split("[`").filter_map(|rest| rest.split_once(')')?.0.split_once("`]("));
+    let tests: Vec<_> = links.filter(|(_, file)| file.starts_with("../")).collect();
+    assert!(tests.len() > 20, "{tests:?}");
+
+    for (name, file) in tests {
+        let source = fs::read_to_string(page(file)).unwrap();
+        assert!(source.contains(&format!("fn {name}(")), "{file} has no test {name}");
+    }
+}
