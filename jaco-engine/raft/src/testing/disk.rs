@@ -105,9 +105,11 @@ impl SimulatedDisk {
     pub fn set_broken(&self) {
         self.lock().broken = true;
     }
-    /// Lets writes succeed again after [`Self::set_broken`].
+    /// Lets writes succeed again after [`Self::set_broken`]. The failed writes are lost, as in a
+    /// crash.
     #[doc(hidden)]
     pub fn repair(&self) {
+        self.crash();
         self.lock().broken = false;
     }
     /// Lets the process have too many open files, or few enough again. Snapshots cannot be read while it has too many.

@@ -82,13 +82,6 @@ impl DiskContents {
         change: DiskChange,
         done: Option<Completion>,
     ) -> Option<(Completion, Result<(), Arc<StorageError>>)> {
-        if self.broken {
-            let operation = "write";
-            let path = "the simulated disk".into();
-            let source = std::io::Error::other("the disk is broken");
-            let error = Arc::new(StorageError::Io { operation, path, source });
-            return done.map(|done| (done, Err(error)));
-        }
         match &change {
             DiskChange::Append(records) => {
                 let first = records.first().map(|r| r.index);
@@ -105,6 +98,16 @@ impl DiskContents {
             DiskChange::Set(..) => {}
         }
         change.copy().apply(&self.written);
+
+        // As with the real storage, readers see a write although it will never be durable.
+        if self.broken {
+            let operation = "write";
+            let path = "the simulated disk".into();
+            let source = std::io::Error::other("the disk is broken");
+            let error = Arc::new(StorageError::Io { operation, path, source });
+            return done.map(|done| (done, Err(error)));
+        }
+
         let (completions, done) = if self.lies { (done, None) } else { (None, done) };
         self.queue.push_back(Write { change, done });
         completions.map(|done| (done, Ok(())))
