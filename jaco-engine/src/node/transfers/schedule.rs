@@ -160,7 +160,10 @@ impl NodeTransfers {
         for id in trash_to_fill(state, self.membership.id) {
             let Err(error) = self.fill_trash(state, id).await else { continue };
             if !upkeep.failed.contains(id) {
+                let records = state.volumes_bound_for(id);
+                let volumes: Vec<_> = records.map(|record| state.volume_id(record)).collect();
                 tracing::warn!(
+                    ?volumes,
                     %error,
                     "cannot move deleted volumes to the trash; trying again, unless `--purge` \
                      deletes them"
