@@ -19,7 +19,9 @@ const TOOLS: &[&str] = &["cargo-deny", "cargo-fuzz", "cargo-semver-checks"];
 
 /// The steps, with their arguments for cargo.
 const STEPS: &[(&str, &str)] = &[
-    ("Licenses and advisories", "deny check"),
+    ("Licenses and sources", "deny check bans licenses sources"),
+    // It is the only step that needs more than the package registries.
+    ("Advisories", "deny check advisories"),
     ("Simulator: 1,000 seeds", "run --release -p jaco-sim -- --seeds=1..1001 --keep-going"),
     ("All tests in their long forms", "xtask test --all --require-rig"),
     ("All scenarios with the shipped binaries", "xtask test --all --only-rig --shipped"),
