@@ -13,7 +13,8 @@ use jaco_model::{
 };
 
 use super::{
-    Outcome, content, file, generation, rejection::Rejection, rollout, updates::data_rollback,
+    Outcome, STORAGE_CHANGED, content, file, generation, rejection::Rejection, rollout,
+    updates::data_rollback,
 };
 use crate::state::{
     RevisionContent, StoredRevision, StoredService, Transaction, payload,
@@ -60,9 +61,11 @@ impl ApplyDefinition {
         tx.offer_documents(&self.documents);
         for (service, planned) in &desired.services {
             if !tx.has_document(&planned.container) {
-                return Err(Rejection::conflict(format!(
+                // It belonged to a revision that has gone since admission. The next attempt sends it.
+                let message = format!(
                     "the cluster no longer holds the container document of service {service}"
-                )));
+                );
+                return Err(Rejection::conflict(message).with(STORAGE_CHANGED, true));
             }
         }
         content::refuse_taken(tx.view(), &self.deployment, &desired)?;

@@ -27,7 +27,7 @@ use crate::{
     state::State,
 };
 
-/// Number of attempts to choose the storage while other applies change the same volumes.
+/// Number of attempts while other commands change the same volumes or documents.
 const MAX_ATTEMPTS: u32 = 4;
 
 /// The hazards that a caller accepts.

@@ -157,6 +157,10 @@ fn documents_that_are_gone_must_come_again() {
     command.documents.clear();
     let outcome = s.run(Command::from(command));
     assert_eq!(refused(&outcome), ErrorCode::Conflict);
+
+    let Outcome::Rejected(rejection) = outcome else { unreachable!() };
+    let is_retried = rejection.details.contains_key(crate::command::STORAGE_CHANGED);
+    assert!(is_retried, "{rejection:?}");
 }
 
 #[test]

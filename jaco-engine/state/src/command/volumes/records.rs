@@ -37,7 +37,8 @@ use crate::{
     },
 };
 
-/// The detail of the `conflict` with which an apply is refused whose storage must be chosen again.
+/// The detail of the `conflict` with which an apply is refused that must be admitted again,
+/// because the volumes or the stored documents have changed since.
 pub const STORAGE_CHANGED: &str = "storage_changed";
 
 /// Applies a manifest together with the volumes that were found for it.
