@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use jaco_model::model::{AssignedReplica, Mount, MountSource, is_deceptive};
 
+use super::masking::mask;
 use crate::container::ContainerLogLine;
 
 /// Maximum number of lines to keep.
@@ -19,12 +20,6 @@ const MAX_REASON_CHARS: usize = 300;
 const MAX_CAUSE_DISTANCE: usize = 5;
 /// The time by which such a line may precede the last line.
 const MAX_REORDERING: Duration = Duration::from_secs(2);
-/// Minimum length of a masked value. Shorter values are parts of ordinary words.
-const MIN_SECRET_BYTES: usize = 6;
-/// Replaces secrets.
-const MASK: &str = "•••";
-/// Parts of the names of variables whose values are secret.
-const SECRET_NAMES: [&str; 6] = ["PASS", "SECRET", "TOKEN", "KEY", "CREDENTIAL", "AUTH"];
 /// Texts with which programs report missing permissions, in lower case.
 const DENIALS: [&str; 3] = ["permission denied", "eacces", "accessdenied"];
 
@@ -104,45 +99,6 @@ pub(super) fn explain(replica: &AssignedReplica, cause: &str, lines: &[String]) 
         text.push_str(&remedy);
     }
     text
-}
-
-/// Masks passwords in URLs, the content of secrets and configs, and variables whose names tell that they are secret.
-fn mask(replica: &AssignedReplica, line: &str) -> String {
-    let environment = replica.spec.iter().flat_map(|spec| &spec.environment);
-    let is_secret = |name: &str| {
-        let name = name.to_uppercase();
-        SECRET_NAMES.iter().any(|part| name.contains(part))
-    };
-    let variables =
-        environment.filter(|(name, _)| is_secret(name)).filter_map(|(_, value)| value.as_deref());
-    let files = replica.files.iter().filter(|file| !file.is_directory());
-    let contents = files.filter_map(|file| std::str::from_utf8(&file.content.0).ok());
-    let secrets = variables.chain(contents).map(str::trim);
-    secrets
-        .filter(|secret| secret.len() >= MIN_SECRET_BYTES)
-        .fold(mask_url_passwords(line), |line, secret| line.replace(secret, MASK))
-}
-
-/// Masks the password in `scheme://user:password@host`.
-fn mask_url_passwords(line: &str) -> String {
-    let mut masked = String::new();
-    let mut rest = line;
-    while let Some(start) = rest.find("://") {
-        let (before, after) = rest.split_at(start + "://".len());
-        masked.push_str(before);
-        let end = after.find(|c: char| c.is_whitespace() || "/?#\"'".contains(c));
-        let authority = &after[..end.unwrap_or(after.len())];
-        let password = authority.rfind('@').and_then(|at| Some((authority[..at].find(':')?, at)));
-        rest = match password {
-            Some((colon, at)) => {
-                masked.push_str(&after[..=colon]);
-                masked.push_str(MASK);
-                &after[at..]
-            }
-            None => after,
-        };
-    }
-    masked + rest
 }
 
 /// Returns what to do if a program without the rights of root could not write to one of its volumes.

@@ -23,6 +23,7 @@ mod killed;
 mod last_line;
 mod last_output;
 mod marks;
+mod masking;
 mod memory;
 mod network_readiness;
 mod observe;

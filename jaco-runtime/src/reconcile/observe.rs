@@ -12,6 +12,7 @@ use jaco_model::model::{
 
 use super::{
     images::NodeImage,
+    masking::{mask, mask_reason},
     memory::{End, WorkerMemory, health_of},
     sidecar::MainContainer,
 };
@@ -47,11 +48,13 @@ pub(crate) fn observation(
         let waits = (!replica.waiting_on.is_empty()).then(|| waiting(&replica.waiting_on));
         let reason =
             memory.hooks.stop_failure().cloned().or(waits).or_else(|| memory.engine_error.clone());
+        let reason = reason.map(|reason| mask_reason(replica, reason));
         return Some(Observation { state: ReplicaState::Stopping, container, reason, ..blank });
     }
     let (state, reason) = state(replica, current, others, main, memory, at);
     let reason =
         reason.or_else(|| memory.engine_error.clone().filter(|_| state != ReplicaState::Running));
+    let reason = reason.map(|reason| mask_reason(replica, reason));
     let image = replica.spec.as_deref().and_then(|spec| find_awaited_image(spec, memory));
     let pull_failures = if started.is_some() { 0 } else { image.map_or(0, |i| i.failures) };
     Some(Observation { state, reason, pull_failures, ..blank })
@@ -105,9 +108,10 @@ fn state(
         }
         Some(c) if c.status == ContainerStatus::Paused => (ReplicaState::Degraded, Some(frozen())),
         Some(c) if c.status.is_alive() => match memory.verdict(replica, c, at) {
-            Verdict::Healthy => {
-                (ReplicaState::Running, killed_processes(memory).or_else(|| useless_check(c)))
-            }
+            Verdict::Healthy => (
+                ReplicaState::Running,
+                killed_processes(memory).or_else(|| useless_check(replica, c)),
+            ),
             Verdict::Starting(_) => (ReplicaState::Starting, closed_ports(replica, c, memory, at)),
             Verdict::Unhealthy => (ReplicaState::Degraded, failure),
         },
@@ -166,9 +170,10 @@ fn killed_processes(memory: &WorkerMemory) -> Option<Reason> {
 }
 
 /// Returns a warning when the health check cannot run. Such a check is ignored.
-fn useless_check(c: &Container) -> Option<Reason> {
+fn useless_check(replica: &AssignedReplica, c: &Container) -> Option<Reason> {
     let output = c.health_output.as_deref().filter(|_| c.health == Health::None)?;
-    let message = format!("its health check cannot run and is ignored: {}", output.trim());
+    let output = mask(replica, output.trim());
+    let message = format!("its health check cannot run and is ignored: {output}");
     Some(Reason { code: None, message })
 }
 

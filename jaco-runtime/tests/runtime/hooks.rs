@@ -403,3 +403,16 @@ async fn what_ended_by_itself_is_removed_without_hooks() {
     wait_until_removed(&mut node).await;
     assert_eq!(requests_since(&engine, from), [Op::Remove]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_secret_that_a_hook_prints_is_masked_in_the_reason() {
+    let engine = FakeRuntime::new();
+    let mut spec = with_hooks(&["echo wrong token hunter2; exit 1"], &[]);
+    spec.post_start[0].environment = [("TOKEN".to_owned(), "hunter2".to_owned())].into();
+    let mut node = start(&engine, spec);
+    node.change_replica(WEB, |r| r.restart.condition = RestartCondition::None);
+
+    let seen = node.until_state(WEB, ReplicaState::Failed).await;
+    let message = seen.reason.unwrap().message;
+    assert!(message.contains("wrong token •••") && !message.contains("hunter2"), "{message}");
+}
