@@ -39,6 +39,7 @@ mod step;
 mod store;
 mod streams;
 mod sweep;
+mod sweep_log;
 #[cfg(test)]
 mod test_rows;
 mod trash;

@@ -1,13 +1,13 @@
 //! Starts the standing copies and backups that are due, and deletes the copies that are no longer
 //! wanted.
 
-use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use jaco_api::model::{Feature, Node, Timestamp, VolumeCopy};
 use jaco_volumes::CopyError;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::NodeTransfers;
+use super::{NodeTransfers, sweep_log::SweepLog};
 use crate::{
     assignment::trash_to_fill,
     command::{Command, RemoveCopy, StartTransfer},
@@ -18,6 +18,8 @@ use crate::{
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const COPY_CHECK_INTERVAL: Duration = Duration::from_secs(15);
+/// The time after which a failure that usually passes, as during an election, is logged.
+const SWEEP_PATIENCE: Duration = Duration::from_mins(1);
 /// The longest wait for a scheduled backup, so that a change of the clock is noticed.
 const MAX_SLEEP_TIME: Duration = Duration::from_secs(30);
 
@@ -82,7 +84,7 @@ impl NodeTransfers {
     pub(super) async fn keep_copies(self: Arc<Self>) {
         let mut states = self.membership.state.subscribe();
         let mut swept = None;
-        let mut unswept = BTreeSet::new();
+        let mut sweep_log = SweepLog::default();
         let mut trash = TrashUpkeep::default();
         let mut examined = ExaminedVolumes::new();
         let mut check_copies_at = Instant::now();
@@ -114,7 +116,7 @@ impl NodeTransfers {
             let is_trashed = self.keep_trash(&state, &mut trash).await;
             let trigger = SweepTrigger::from_state(&state, own);
             let is_swept =
-                swept.as_ref() == Some(&trigger) || self.try_sweep(now, &mut unswept).await;
+                swept.as_ref() == Some(&trigger) || self.try_sweep(now, &mut sweep_log).await;
             if is_swept {
                 swept = Some(trigger);
             }
@@ -198,21 +200,24 @@ impl NodeTransfers {
         }
     }
 
-    /// Sweeps the store, and returns whether nothing is left to delete. `warned` has the directories
-    /// whose failures are in the log already.
-    async fn try_sweep(&self, now: Timestamp, warned: &mut BTreeSet<PathBuf>) -> bool {
+    /// Sweeps the store, and returns whether nothing is left to delete.
+    async fn try_sweep(&self, now: Timestamp, log: &mut SweepLog) -> bool {
         let failures = match self.sweep(now).await {
             Ok(failures) => failures,
             Err(error) => {
-                tracing::debug!(%error, "cannot delete the copies that are no longer needed");
+                if log.is_due(None, SWEEP_PATIENCE) {
+                    tracing::warn!(%error, "cannot delete removed copies; trying again");
+                }
                 return false;
             }
         };
 
-        warned.retain(|directory| failures.contains_key(directory));
+        log.keep_only(&failures);
         for (directory, error) in &failures {
             // A transfer that has just ended may still have its copy open.
-            if !matches!(error, CopyError::Busy) && warned.insert(directory.clone()) {
+            let is_busy = matches!(error, CopyError::Busy);
+            let patience = if is_busy { SWEEP_PATIENCE } else { Duration::ZERO };
+            if log.is_due(Some(directory), patience) {
                 let copy = directory.display();
                 tracing::warn!(%copy, %error, "cannot delete or examine a copy; trying again");
             }
