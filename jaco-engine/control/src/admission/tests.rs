@@ -1,5 +1,7 @@
 //! Helpers for tests that apply manifests without running nodes.
 
+mod permits;
+
 use jaco_api::{
     error::ApiError,
     manifest::Source,

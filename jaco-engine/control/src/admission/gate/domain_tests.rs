@@ -279,3 +279,46 @@ fn a_preview_keeps_other_teams_from_the_domain_of_its_production() {
     cluster.try_route("b-app", "shop.example").unwrap_err();
     cluster.admit(&limited("a-app"), &format!("deployment: a-app\n{routes}"), COMPOSE).unwrap();
 }
+
+#[test]
+fn a_domain_with_a_short_name_is_a_site_unless_a_registry_has_it() {
+    for (routed, is_site) in [("shop.io", true), ("co.example", true), ("co.uk", false)] {
+        let result = Cluster::with_routes(&[routed]).try_route("b-app", &format!("login.{routed}"));
+        assert_eq!(result.is_err(), is_site, "{routed}");
+    }
+}
+
+#[test]
+fn the_routes_of_a_preview_do_not_keep_its_production_from_their_domain() {
+    let mut cluster = Cluster(world(&["a"]));
+    let preview = cluster.try_preview("a-app", "pr-1", &write_routes(&["shop.example"])).unwrap();
+    cluster.commit(preview);
+
+    for domain in ["*.shop.example", "x.pr-1.shop.example"] {
+        let jaco = format!("deployment: a-app\n{}", write_routes(&[domain]));
+        let admitted = cluster.admit(&limited("a-app"), &jaco, COMPOSE).unwrap();
+        assert_eq!(admitted.warnings, [], "{domain}");
+    }
+}
+
+#[test]
+fn a_preview_holds_its_domain_within_the_assignment_of_its_production() {
+    let mut cluster = Cluster(world(&["a"]));
+    cluster.try_set("domain_owners", "shop.example=a-app,shop.example=b-app").unwrap();
+    let preview = cluster.try_preview("a-app", "pr-1", &write_routes(&["shop.example"])).unwrap();
+    cluster.commit(preview);
+
+    cluster.try_route("b-app", "login.shop.example").unwrap();
+    cluster.try_route("b-app", "x.pr-1.shop.example").unwrap_err();
+}
+
+#[test]
+fn only_the_previews_that_exist_count_towards_the_limit_of_their_own_production() {
+    let mut cluster = Cluster(world(&["a"]));
+    let limit = "previews: {limit: 1}";
+    let preview = cluster.try_preview("a-app", "pr-1", limit).unwrap();
+    cluster.commit(preview);
+
+    cluster.try_preview("b-app", "pr-1", limit).unwrap();
+    assert_eq!(cluster.try_preview("a-app", "pr-2", limit).unwrap_err().code, ErrorCode::Conflict);
+}

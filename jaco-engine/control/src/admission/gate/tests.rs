@@ -1,6 +1,13 @@
 //! Tests the rules of the gate that need no running node. `jaco-engine/tests/nodes/teams` has the table of all rules.
 
-use jaco_api::{error::ErrorCode, manifest::Source};
+mod ownership;
+mod stored;
+mod warnings;
+
+use jaco_api::{
+    error::ErrorCode,
+    manifest::{Source, typed},
+};
 
 use super::*;
 use crate::{
@@ -16,14 +23,23 @@ fn limited() -> Principal {
     Principal { deployments: vec!["b-*".to_owned()], allow_privileged: false, ..deployer() }
 }
 
+fn source(text: &str) -> Source {
+    Source { name: String::new(), text: text.to_owned() }
+}
+
 fn admit(
     world: &World,
     who: &Principal,
     jaco: &str,
     compose: &str,
 ) -> Result<AdmittedManifest, ApiError> {
-    let source = |text: &str| Source { name: String::new(), text: text.to_owned() };
     admit_manifest(world.state(), who, &Keyring::ephemeral(), &source(jaco), &source(compose))
+}
+
+/// Reads the manifest of `b-app`, without the gate.
+fn read_document(compose: &str) -> DeploymentDefinition {
+    let read = typed::read_storage(&source("deployment: b-app"), &source(compose), None);
+    read.unwrap().0.document
 }
 
 fn try_service(world: &World, keys: &str, rest: &str) -> Option<ErrorCode> {
