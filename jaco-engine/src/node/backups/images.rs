@@ -288,3 +288,25 @@ impl BackupTargets {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use jaco_volumes::backup::DirectoryStore;
+
+    use super::*;
+
+    #[test]
+    fn an_image_is_needed_while_one_of_the_kept_backups_has_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = DirectoryStore(directory.path().to_owned());
+        let back_up = |at, snapshot: &str| {
+            let needed = record_needs(&store, Timestamp(at), &[snapshot.to_owned()].into(), 2);
+            Vec::from_iter(needed.unwrap())
+        };
+
+        assert_eq!(back_up(9, "a"), ["a"]);
+        assert_eq!(back_up(10, "b"), ["a", "b"]);
+        assert_eq!(back_up(11, "c"), ["b", "c"]);
+        assert_eq!(store.list(NEEDED).unwrap().len(), 2);
+    }
+}

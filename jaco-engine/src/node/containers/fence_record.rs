@@ -130,3 +130,6 @@ pub async fn fence_after_failure(
     }
     Ok(containers.into_iter().map(|container| container.name).collect())
 }
+
+#[cfg(test)]
+mod tests;

@@ -210,4 +210,18 @@ mod tests {
         assert_eq!(decide(&mut fencing, &world), (false, false));
         assert!(!mark.exists());
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_fenced_node_stays_so_until_it_has_caught_up() {
+        let dir = tempfile::tempdir().unwrap();
+        let world = World::new(&["a"]);
+        let index = world.state().index();
+        let (leases, lease) = watch::channel(Lease { granted: Instant::now(), commit: index });
+        let mut fencing = Fencing::new(lease, dir.path().join("agent/cut-off"));
+        advance(LEASE).await;
+        assert_eq!(decide(&mut fencing, &world), (true, false));
+
+        leases.send_replace(Lease { granted: Instant::now(), commit: index + 1 });
+        assert_eq!(decide(&mut fencing, &world), (true, false));
+    }
 }

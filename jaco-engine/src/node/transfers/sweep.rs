@@ -267,3 +267,6 @@ impl NodeTransfers {
         Ok(failures)
     }
 }
+
+#[cfg(test)]
+mod tests;

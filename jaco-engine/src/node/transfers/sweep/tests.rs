@@ -1,0 +1,140 @@
+use std::time::SystemTime;
+
+use tempfile::TempDir;
+
+use super::*;
+use crate::{
+    command::{Outcome, RemoveCopy},
+    testing::world::{World, name},
+};
+
+const VOLUME: &str = "jaco_shop_data";
+
+/// The store of the node `a`.
+struct Store {
+    directory: TempDir,
+    world: World,
+}
+
+impl Store {
+    fn new(world: World) -> Self {
+        Self { directory: tempfile::tempdir().unwrap(), world }
+    }
+
+    fn current() -> Self {
+        Self::new(World::with_current_version(&["a", "b"]))
+    }
+
+    /// Creates a copy with one file, or with an empty volume.
+    fn add_directory(&self, id: &str, has_file: bool) -> PathBuf {
+        let copy = self.directory.path().join(id);
+        drop(Mirror::open(&copy).unwrap());
+
+        let volume = copy.join("data").join(VOLUME);
+        fs::create_dir_all(&volume).unwrap();
+        if has_file {
+            fs::write(volume.join("rows"), "1").unwrap();
+        }
+        copy
+    }
+
+    fn add_row(&mut self, id: &str, node: &str) {
+        let volume = guess_volume(self.world.state(), VOLUME);
+        let found = vec![VolumeCopy::new(id, CopyRole::Previous, &name(node), &[volume])];
+        let report = ReportStore { found, ..ReportStore::new(name(node)) };
+        assert_eq!(self.world.command(Command::ReportStore(report)), Outcome::Done);
+    }
+
+    fn remove_row(&mut self, id: &str) {
+        let removal = RemoveCopy::new(id.to_owned(), DeletionCause::Temporary);
+        assert_eq!(self.world.command(Command::RemoveCopy(removal)), Outcome::Done);
+    }
+
+    /// Returns the copies that a sweep at this time reports.
+    fn sweep_at(&self, now: Timestamp) -> Vec<VolumeCopy> {
+        let sweep = Sweep { state: self.world.state(), now, report: ReportStore::new(name("a")) };
+        let (report, failures) = sweep.run(&list_directories(self.directory.path()).unwrap());
+        assert!(failures.is_empty(), "{failures:?}");
+        report.found
+    }
+
+    fn sweep(&self) -> Vec<VolumeCopy> {
+        self.sweep_at(self.world.now())
+    }
+}
+
+#[test]
+fn only_a_tombstone_on_this_node_deletes_a_directory_with_data() {
+    let mut store = Store::current();
+    let rows = [("kept", "a"), ("removed", "a"), ("removed-elsewhere", "b")];
+    for (id, node) in rows {
+        store.add_row(id, node);
+    }
+    store.remove_row("removed");
+    store.remove_row("removed-elsewhere");
+    let directories = rows.map(|(id, _)| store.add_directory(id, true));
+
+    let found = store.sweep();
+    assert_eq!(directories.map(|directory| directory.exists()), [true, false, true]);
+    assert_eq!(Vec::from_iter(found.iter().map(|copy| &copy.id)), ["removed-elsewhere"]);
+}
+
+#[test]
+fn an_unknown_directory_is_reported_if_it_has_a_file_and_deleted_if_not() {
+    let store = Store::current();
+    let directories = [store.add_directory("full", true), store.add_directory("empty", false)];
+
+    let [copy] = store.sweep().try_into().unwrap();
+    assert_eq!(directories.map(|directory| directory.exists()), [true, false]);
+    assert_eq!((copy.id.as_str(), copy.role, copy.expires_at), ("full", CopyRole::Previous, None));
+    assert_eq!(VolumeRef::join(&copy.volumes), "shop/data");
+}
+
+#[test]
+fn a_found_copy_keeps_its_volumes_and_stays_diverged_but_loses_any_other_role() {
+    let volume =
+        VolumeRef { id: "blog/db".to_owned(), name: VOLUME.to_owned(), deployment: name("blog") };
+    for (described, reported) in
+        [(CopyRole::Diverged, CopyRole::Diverged), (CopyRole::Trash, CopyRole::Previous)]
+    {
+        let store = Store::current();
+        let mut old = VolumeCopy::new("old", described, &name("a"), std::slice::from_ref(&volume));
+        old.expires_at = Some(Timestamp(1));
+        write_description(&store.add_directory("old", true), &old).unwrap();
+
+        let [copy] = store.sweep().try_into().unwrap();
+        assert_eq!((copy.role, copy.expires_at, copy.volumes), (reported, None, old.volumes));
+    }
+}
+
+#[test]
+fn a_directory_with_the_id_of_another_nodes_copy_gets_an_id_of_its_own() {
+    let mut store = Store::current();
+    store.add_row("transfer", "b");
+    store.add_directory("transfer", true);
+
+    let [copy] = store.sweep().try_into().unwrap();
+    assert_ne!(copy.id, "transfer");
+    assert!(store.directory.path().join(copy.id).join("data").join(VOLUME).join("rows").exists());
+}
+
+#[test]
+fn with_older_members_a_restored_cluster_keeps_the_directories_from_before_for_a_week() {
+    let mut store = Store::new(World::new(&["a"]));
+    store.world.restore_on("a");
+    assert!(!store.world.state().supports(Feature::DataLineage));
+    let restored_at = Timestamp(store.world.state().incarnation() * 1000);
+
+    let add_modified = |id, at: SystemTime| {
+        let directory = store.add_directory(id, true);
+        fs::File::open(&directory).unwrap().set_modified(at).unwrap();
+        directory
+    };
+    let older = add_modified("older", restored_at.to_system_time() - Duration::from_secs(1));
+    let newer = add_modified("newer", restored_at.to_system_time());
+
+    store.sweep_at(restored_at.after(RESTORE_GRACE - Duration::from_secs(1)));
+    assert_eq!((older.exists(), newer.exists()), (true, false));
+    store.sweep_at(restored_at.after(RESTORE_GRACE));
+    assert!(!older.exists());
+}
