@@ -120,3 +120,13 @@ async fn a_path_that_cannot_be_written_is_named() {
         assert!(message.contains(&format!("cannot write {path}")), "{message}");
     }
 }
+
+#[tokio::test]
+async fn a_dash_stands_for_standard_output() {
+    let host = BundleHost::start().await;
+    let output = host.run(&["doctor", "--report", "-"]).await;
+
+    let bundle: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(bundle["cluster"]["initialized"], false);
+    assert!(!host.directory.path().join("-").exists());
+}

@@ -165,18 +165,22 @@ fn convert_all<A, B: From<A>>(rows: impl IntoIterator<Item = A>) -> Vec<B> {
 /// Writes a bundle. A failed check is a part of it, and not an error.
 pub(super) async fn write(path: &Path, client: &Client, out: &mut Output) -> Result<(), Error> {
     // A wrong path should fail before the checks take their time.
-    let mut file = OutputFile::create(path)?;
+    let file = (path != "-").then(|| OutputFile::create(path)).transpose()?;
 
     let mut collector = BundleCollector { client, out, missing: Vec::new() };
     let bundle = Box::pin(collector.collect()).await?;
     let written = WrittenBundle { file: path, missing: collector.missing };
 
     let json = serde_json::to_string_pretty(&bundle).expect("all keys are strings");
-    let failed = |source| BackupError::File { operation: "write", path: path.to_owned(), source };
-    writeln!(file, "{json}").map_err(failed)?;
-    file.publish()?;
+    if let Some(mut file) = file {
+        let failed = |source| BackupError::File { operation: "write", path: path.into(), source };
+        writeln!(file, "{json}").map_err(failed)?;
+        file.publish()?;
+        out.result(&written, |out| out.line(&format!("Wrote {}.", path.display())))?;
+    } else {
+        json.lines().try_for_each(|line| out.line(line))?;
+    }
 
-    out.result(&written, |out| out.line(&format!("Wrote {}.", path.display())))?;
     out.say("It has no secrets, but it names your hosts, addresses, domains and images.");
     Ok(())
 }

@@ -27,7 +27,7 @@ pub struct DoctorArgs {
     /// Report problems without repairing them.
     #[arg(long)]
     pub no_repair: bool,
-    /// Write a support bundle without secrets to this file, and repair nothing.
+    /// Write a support bundle without secrets to this file (`-` for standard output), and repair nothing.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "node")]
     pub report: Option<PathBuf>,
 }
