@@ -2,6 +2,7 @@ mod address;
 mod certificates;
 mod codec;
 mod cron;
+mod deletions;
 mod deployment;
 mod files;
 mod membership;

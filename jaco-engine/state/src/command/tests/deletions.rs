@@ -1,0 +1,152 @@
+//! Tests which copies and volumes a command may delete.
+
+use std::collections::BTreeMap;
+
+use jaco_model::model::{CopyRole, DeletionCause, Timestamp, VolumeCopy, VolumeRef};
+
+use crate::{
+    assignment::{trash_to_fill, volumes_to_remove},
+    command::{
+        Command, DeleteDeployment, Outcome, RecordTrash, RecordVolumes, RemoveCopy, ReportStore,
+        delete::has_left_volumes,
+    },
+    scheduler::transfers::{find_oldest_trash, plan_upkeep},
+    state::VolumeRecord,
+    testing::world::{World, name, stateful},
+};
+
+const VOLUME: &str = "jaco_shop_data";
+
+fn add_copy(world: &mut World, id: &str, role: CopyRole, node: &str, expiry: Option<Timestamp>) {
+    let volume =
+        VolumeRef { id: "shop/data".to_owned(), name: VOLUME.to_owned(), deployment: name("shop") };
+    let mut copy = VolumeCopy::new(id, role, &name(node), &[volume]);
+    copy.expires_at = expiry;
+
+    let report = ReportStore { found: vec![copy], ..ReportStore::new(name(node)) };
+    assert_eq!(world.command(Command::ReportStore(report)), Outcome::Done);
+}
+
+/// Lets the node `a` report a volume of `shop`.
+fn find_volume(world: &mut World, volume: &str, change: impl FnOnce(&mut VolumeRecord)) {
+    let node = world.node_id("a");
+    let mut record = VolumeRecord::new(volume, node, &name("shop"), volume == "external");
+    change(&mut record);
+
+    let records = RecordVolumes {
+        node,
+        found: vec![record],
+        confirmed: BTreeMap::new(),
+        is_inventory: false,
+    };
+    assert_eq!(world.command(Command::RecordVolumes(records)), Outcome::Done);
+}
+
+/// Runs the database `shop` on the node `a`.
+fn run_database() -> World {
+    let mut world = World::with_current_version(&["a"]);
+    world.deploy("shop", &[("db", stateful(1, VOLUME), "v1")]);
+    world.settle(&[]);
+    world
+}
+
+fn delete_with_volumes(world: &mut World) {
+    world.command(Command::DeleteDeployment(DeleteDeployment {
+        deployment: name("shop"),
+        volumes: true,
+    }));
+}
+
+#[test]
+fn a_node_that_has_decided_on_an_older_state_cannot_delete_a_last_copy() {
+    use CopyRole::{Previous, Trash};
+    use DeletionCause::{Expired, OutOfSpace, Requested, Unwanted};
+
+    let past = Some(Timestamp(1));
+    for (role, expiry, cause, role_afterwards) in [
+        (Previous, None, Expired, Some(Previous)),
+        (Previous, None, Unwanted, Some(Previous)),
+        (Previous, None, Requested, Some(Trash)),
+        (Previous, past, OutOfSpace, Some(Previous)),
+        (Previous, past, Expired, None),
+        (Previous, past, Requested, None),
+        (Trash, past, OutOfSpace, None),
+    ] {
+        let mut world = World::with_current_version(&["a"]);
+        add_copy(&mut world, "old", role, "a", expiry);
+        world.command(Command::RemoveCopy(RemoveCopy::new("old".to_owned(), cause)));
+
+        let left = world.state().copy("old").map(|copy| copy.role);
+        assert_eq!(left, role_afterwards, "{role} with the expiry {expiry:?}, {cause}");
+    }
+}
+
+#[test]
+fn a_full_disk_costs_only_its_own_oldest_trash_and_one_at_a_time() {
+    let mut world = World::with_current_version(&["a", "b"]);
+    add_copy(&mut world, "previous", CopyRole::Previous, "a", Some(Timestamp(1)));
+    add_copy(&mut world, "elsewhere", CopyRole::Trash, "b", Some(Timestamp(2)));
+    add_copy(&mut world, "older", CopyRole::Trash, "a", Some(Timestamp(3)));
+    add_copy(&mut world, "newer", CopyRole::Trash, "a", Some(Timestamp(4)));
+    let find = |world: &World| find_oldest_trash(world.state(), &name("a")).map(|c| c.id.clone());
+    assert_eq!(find(&world).unwrap(), "older");
+
+    let removal = RemoveCopy::new("older".to_owned(), DeletionCause::OutOfSpace);
+    world.command(Command::RemoveCopy(removal));
+    assert_eq!(find(&world), None, "the first deletion may free enough");
+}
+
+#[test]
+fn trash_is_deleted_by_its_own_node_once_it_has_expired() {
+    let mut world = World::with_current_version(&["a", "b"]);
+    add_copy(&mut world, "trash", CopyRole::Trash, "a", Some(Timestamp(5)));
+    let plan = |node, now| {
+        let node = world.state().node(world.node_id(node)).unwrap();
+        plan_upkeep(world.state(), node, Timestamp(now)).removal.map(|removal| removal.cause)
+    };
+
+    assert_eq!(plan("a", 5), Some(DeletionCause::Expired));
+    assert_eq!((plan("a", 4), plan("b", 5)), (None, None));
+}
+
+#[test]
+fn a_deleted_volume_goes_to_the_trash_after_its_replica_and_is_removed_after_that() {
+    let mut world = run_database();
+    let node = world.node_id("a");
+    let count_removable = |world: &World| volumes_to_remove(world.state(), node, false).count();
+
+    delete_with_volumes(&mut world);
+    assert!(trash_to_fill(world.state(), node).is_empty(), "the database still runs");
+
+    world.settle(&[]);
+    let id = world.state().volume_record(VOLUME, node).unwrap().disposal.trash.clone().unwrap();
+    assert_eq!(Vec::from_iter(trash_to_fill(world.state(), node)), [&id]);
+    assert_eq!(count_removable(&world), 0);
+
+    world.command(Command::RecordTrash(RecordTrash { node, id, moved: vec![VOLUME.to_owned()] }));
+    assert!(trash_to_fill(world.state(), node).is_empty());
+    assert_eq!(count_removable(&world), 1);
+}
+
+#[test]
+fn a_volume_that_is_found_after_the_command_is_not_deleted_with_the_others() {
+    let mut world = run_database();
+    delete_with_volumes(&mut world);
+    find_volume(&mut world, "jaco_shop_late", |_| {});
+    world.settle(&[]);
+
+    let is_removing = |volume| world.state().volume(volume).unwrap().removing;
+    assert_eq!((is_removing(VOLUME), is_removing("jaco_shop_late")), (true, false));
+}
+
+#[test]
+fn adopted_and_external_volumes_are_not_left_for_jaco_to_remove() {
+    let mut world = World::with_current_version(&["a"]);
+    find_volume(&mut world, "adopted", |record| record.adopted = true);
+    find_volume(&mut world, "external", |_| {});
+    assert!(!has_left_volumes(world.state(), &name("shop")));
+
+    find_volume(&mut world, VOLUME, |_| {});
+    assert!(has_left_volumes(world.state(), &name("shop")));
+    assert!(!has_left_volumes(run_database().state(), &name("shop")), "it is not deleted");
+}
