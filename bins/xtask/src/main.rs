@@ -14,6 +14,7 @@ mod error;
 mod fuzz;
 mod images;
 mod machine;
+mod mutants;
 mod package;
 mod programs;
 mod progress;
@@ -65,6 +66,8 @@ enum Command {
     Vm(vm::Vm),
     /// Fuzzes all parsers; needs cargo-fuzz and a nightly toolchain.
     Fuzz(fuzz::Fuzz),
+    /// Plants bugs in the code that guards data and access, and looks for tests that fail; needs cargo-mutants.
+    Mutants(mutants::Mutants),
     /// Writes all generated files: protobuf code, reference pages, help texts and fuzzing seeds.
     Docs(docs::Docs),
     /// Builds the packages, the archive and the checksums of a release.
@@ -90,6 +93,7 @@ fn main() -> ExitCode {
         Command::Rig(rig) => rig.run(),
         Command::Vm(vm) => vm.run(),
         Command::Fuzz(fuzz) => fuzz.run(),
+        Command::Mutants(mutants) => mutants.run(),
         Command::Docs(docs) => docs.run(),
         Command::Dist(dist) => dist.run(),
         Command::Package(package) => package.run(),

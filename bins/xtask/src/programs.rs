@@ -21,7 +21,7 @@ const TARGETS: &[&str] = &["--workspace", "--lib", "--bins", "--tests", "--examp
 
 /// Number of tests that run at the same time on each core. Many of them wait, and `.config/nextest.toml` limits the number of
 /// those that do not.
-const TESTS_PER_CORE: usize = 3;
+pub(crate) const TESTS_PER_CORE: usize = 3;
 
 /// Time for [`build`] in an empty build directory on two cores.
 const FIRST_BUILD_MINUTES: u32 = 17;
