@@ -20,7 +20,7 @@ const TOOLS: &[&str] = &["cargo-deny", "cargo-fuzz", "cargo-semver-checks"];
 /// The steps, with their arguments for cargo.
 const STEPS: &[(&str, &str)] = &[
     ("Licenses and sources", "deny check bans licenses sources"),
-    // It is the only step that needs more than the package registries.
+    // This downloads RustSec's database, so it must not keep the licenses from passing offline.
     ("Advisories", "deny check advisories"),
     ("Simulator: 1,000 seeds", "run --release -p jaco-sim -- --seeds=1..1001 --keep-going"),
     ("All tests in their long forms", "xtask test --all --require-rig"),

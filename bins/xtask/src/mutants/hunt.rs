@@ -26,7 +26,7 @@ pub(super) struct Hunt<'a> {
     pub(super) tests: &'a [Test],
     pub(super) notes: Mutex<Notes>,
     pub(super) jobs: usize,
-    /// The processor time that the tests for one mutant may take.
+    /// The CPU time that the tests for one mutant may take.
     pub(super) budget: Duration,
 }
 

@@ -39,7 +39,7 @@ pub(crate) struct Mutants {
     /// Continues the last run: skips the mutants that were caught, and tries further tests for the others.
     #[arg(long)]
     iterate: bool,
-    /// Processor time for the tests of one mutant.
+    /// CPU time for the tests of one mutant.
     #[arg(long, default_value = "2m", value_name = "DURATION")]
     budget: humantime::Duration,
 }

@@ -36,6 +36,7 @@ impl Notes {
     pub(super) fn resume(path: &Path) -> Result<Self> {
         let text = fs::read_to_string(path).map_err(file_error("read", path))?;
         let mut notes = Self { path: path.to_owned(), ..Self::default() };
+        // An interrupted run may have torn a line. What that line said is found out again.
         for note in text.lines().filter_map(|line| serde_json::from_str(line).ok()) {
             notes.learn(&note);
         }

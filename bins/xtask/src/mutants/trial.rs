@@ -16,7 +16,7 @@ use super::switches::{CALLS_VARIABLE, MUTANT_VARIABLE};
 use crate::error::{Result, TaskError, file_error};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// The unit of processor time in `/proc`.
+/// The unit of CPU time in `/proc`.
 const TICK: Duration = Duration::from_millis(10);
 
 pub(super) struct Test {
@@ -77,7 +77,7 @@ impl Test {
     }
 }
 
-/// Waits for the end of a process without reaping it, and returns the processor time that it and
+/// Waits for the end of a process without reaping it, and returns the CPU time that it and
 /// its children have used.
 #[expect(clippy::disallowed_methods, reason = "it polls on a plain thread, with a time limit")]
 fn watch(child: &Child, deadline: Instant) -> Duration {
