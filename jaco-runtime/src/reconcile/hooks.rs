@@ -27,8 +27,6 @@ const FAILURE_DELAY: Duration = Duration::from_millis(500);
 const INTERRUPTED_FAILURE_DELAY: Duration = Duration::from_secs(5);
 /// Least time for a container to stop after its hooks, unless its own grace period is shorter.
 const MIN_STOP_TIME: Duration = Duration::from_secs(2);
-/// Largest part of a hook's output that a reason contains, from the end.
-const MAX_OUTPUT_BYTES: usize = 400;
 
 /// The moments at which hooks run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,7 +67,7 @@ impl HookFailure {
     }
 }
 
-/// A failed hook with the end of its output.
+/// A failed hook with the end of its output, in which secrets are masked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FailedHook {
     /// Position in the list, from 1.
@@ -94,26 +92,13 @@ impl fmt::Display for FailedHook {
 impl FailedHook {
     /// Returns the failure as a reason, with the end of the output.
     pub(crate) fn reason(&self, point: impl fmt::Display) -> Reason {
-        let output = last_lines(&self.output);
+        let output = &self.output;
         let message = if output.is_empty() {
             format!("{point} {self}")
         } else {
             format!("{point} {self}: {output}")
         };
         reason(ErrorCode::HookFailed, &message)
-    }
-}
-
-/// Returns the last whole lines that fit into a reason.
-fn last_lines(output: &str) -> &str {
-    let output = output.trim();
-    let mut from = output.len().saturating_sub(MAX_OUTPUT_BYTES);
-    while !output.is_char_boundary(from) {
-        from += 1;
-    }
-    match output[from..].split_once('\n') {
-        Some((_, whole)) if from > 0 => whole,
-        _ => &output[from..],
     }
 }
 
@@ -305,18 +290,11 @@ mod tests {
     }
 
     #[test]
-    fn a_reason_names_the_hook_its_end_and_its_last_whole_lines() {
-        assert_eq!(message(HookFailure::Code(3), " \n"), "post_start hook 2 ended with code 3");
+    fn a_reason_names_the_hook_its_end_and_its_output() {
+        assert_eq!(message(HookFailure::Code(3), ""), "post_start hook 2 ended with code 3");
         let not_started = HookFailure::NotStarted("no such file\n".to_owned());
         assert_eq!(message(not_started, ""), "post_start hook 2 could not be run: no such file");
         let timed_out = HookFailure::TimedOut(Duration::from_secs(54));
         assert_eq!(message(timed_out, "x"), "post_start hook 2 timed out after 54s: x");
-        let long = format!("{}\nnext to last\nlast\n", "ä".repeat(MAX_OUTPUT_BYTES));
-        let expected = "post_start hook 2 ended with code 1: next to last\nlast";
-        assert_eq!(message(HookFailure::Code(1), &long), expected);
-        // One long line is cut between characters.
-        let line = "ä".repeat(MAX_OUTPUT_BYTES);
-        assert!(message(HookFailure::Code(1), &line).ends_with(&"ä".repeat(MAX_OUTPUT_BYTES / 2)));
-        assert!(message(HookFailure::Code(1), &line).len() < MAX_OUTPUT_BYTES + 60);
     }
 }

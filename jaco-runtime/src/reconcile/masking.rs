@@ -2,11 +2,11 @@
 //!
 //! Reasons are stored unencrypted, and viewers can read them.
 
-use std::cmp::Reverse;
+use std::collections::VecDeque;
 
 use jaco_model::{
     error::ErrorCode,
-    model::{AssignedReplica, ContainerSpec, Reason},
+    model::{AssignedFile, AssignedReplica, Assignment, ContainerSpec, Hook, Reason},
 };
 
 /// Minimum length of a masked value. Shorter values are parts of ordinary words.
@@ -15,6 +15,10 @@ const MIN_SECRET_BYTES: usize = 6;
 const MASK: &str = "•••";
 /// Parts of the names of variables whose values are secret.
 const SECRET_NAMES: [&str; 6] = ["PASS", "SECRET", "TOKEN", "KEY", "CREDENTIAL", "AUTH"];
+/// Largest part of a command's output that a message quotes, from the end.
+const MAX_QUOTED_BYTES: usize = 400;
+/// Largest part of the output that is kept. A secret that reaches into the quote must be kept whole.
+const MAX_KEPT_BYTES: usize = 64 << 10;
 
 /// Masks the secrets in a reason that may quote the container or the engine.
 ///
@@ -35,47 +39,116 @@ pub(super) fn mask_reason(replica: &AssignedReplica, reason: Reason) -> Reason {
 
 /// Masks the secrets of a replica, and any password in a URL.
 pub(super) fn mask(replica: &AssignedReplica, text: &str) -> String {
-    let mut secrets = list_secrets(replica);
-    secrets.retain(|secret| secret.len() >= MIN_SECRET_BYTES);
-    // One secret may be a part of another.
-    secrets.sort_unstable_by_key(|secret| Reverse(secret.len()));
-
-    secrets.iter().fold(mask_url_passwords(text), |text, secret| text.replace(secret, MASK))
+    KnownSecrets::default().with_replica(replica).mask(text)
 }
 
-/// Lists the content of secrets and configs, and the secret parts of the container's settings.
-fn list_secrets(replica: &AssignedReplica) -> Vec<&str> {
-    let files = replica.files.iter().filter(|file| !file.is_directory());
-    let mut secrets: Vec<_> =
-        files.filter_map(|file| std::str::from_utf8(&file.content.0).ok()).collect();
+/// The secrets that a container may print.
+#[derive(Clone, Default)]
+pub struct KnownSecrets(Vec<String>);
 
-    if let Some(spec) = replica.spec.as_deref() {
-        secrets.extend(list_secret_variables(spec));
-        secrets.extend(list_unsplit_arguments(spec));
+impl KnownSecrets {
+    /// Collects the secrets of a service's replicas on this node.
+    #[must_use]
+    pub fn from_service(assignment: Option<&Assignment>, deployment: &str, service: &str) -> Self {
+        let replicas = assignment.into_iter().flat_map(|assignment| assignment.replicas.values());
+        replicas
+            .filter(|replica| replica.id.deployment == deployment && replica.id.service == service)
+            .fold(Self::default(), Self::with_replica)
     }
-    secrets.into_iter().map(str::trim).collect()
-}
 
-/// Lists the values of the variables whose names tell that they are secret.
-fn list_secret_variables(spec: &ContainerSpec) -> impl Iterator<Item = &str> {
-    let own = spec.environment.iter().filter_map(|(name, value)| Some((name, value.as_ref()?)));
-    let of_hooks = spec.post_start.iter().chain(&spec.pre_stop).flat_map(|hook| &hook.environment);
+    /// Adds a replica's secrets, including those of a container that is about to be stopped.
+    pub(super) fn with_replica(self, replica: &AssignedReplica) -> Self {
+        let specs = replica.spec.iter().chain(replica.retired.values());
+        specs.fold(self.with_files(&replica.files), |secrets, spec| secrets.with_spec(spec))
+    }
 
-    let is_secret = |name: &str| {
+    /// Adds the content of secrets and configs.
+    #[must_use]
+    pub fn with_files(mut self, files: &[AssignedFile]) -> Self {
+        for file in files.iter().filter(|file| !file.is_directory()) {
+            if let Ok(text) = std::str::from_utf8(&file.content.0) {
+                self.add(text);
+            }
+        }
+        self
+    }
+
+    /// Adds the secret parts of a container's settings.
+    #[must_use]
+    pub fn with_spec(mut self, spec: &ContainerSpec) -> Self {
+        for (name, value) in &spec.environment {
+            self.add_variable(name, value.as_deref().unwrap_or_default());
+        }
+        for command in spec.entrypoint.iter().chain(&spec.command) {
+            self.add_unsplit_arguments(command);
+        }
+        spec.post_start.iter().chain(&spec.pre_stop).fold(self, Self::with_hook)
+    }
+
+    /// Adds the secret parts of a hook.
+    #[must_use]
+    pub fn with_hook(mut self, hook: &Hook) -> Self {
+        for (name, value) in &hook.environment {
+            self.add_variable(name, value);
+        }
+        self.add_unsplit_arguments(&hook.command);
+        self
+    }
+
+    /// Masks these secrets, and any password in a URL.
+    #[must_use]
+    pub fn mask(&self, text: &str) -> String {
+        self.0.iter().fold(mask_url_passwords(text), |text, secret| text.replace(secret, MASK))
+    }
+
+    fn add_variable(&mut self, name: &str, value: &str) {
         let name = name.to_uppercase();
-        SECRET_NAMES.iter().any(|part| name.contains(part))
-    };
-    own.chain(of_hooks).filter(move |(name, _)| is_secret(name)).map(|(_, value)| value.as_str())
+        if SECRET_NAMES.iter().any(|part| name.contains(part)) {
+            self.add(value);
+        }
+    }
+
+    /// Adds arguments that were written into the name of a program, as in `["app --key=1"]`. The
+    /// engine quotes the name of a program that it cannot find.
+    fn add_unsplit_arguments(&mut self, command: &[String]) {
+        if let Some((_, arguments)) = command.first().and_then(|program| program.split_once(' ')) {
+            self.add(arguments);
+        }
+    }
+
+    fn add(&mut self, secret: &str) {
+        let secret = secret.trim();
+        if secret.len() >= MIN_SECRET_BYTES {
+            // The longest comes first, because one secret may be a part of another.
+            let place = self.0.partition_point(|known| known.len() >= secret.len());
+            self.0.insert(place, secret.to_owned());
+        }
+    }
 }
 
-/// Lists the arguments that were written into the name of a program, as in `["app --key=1"]`. The
-/// engine quotes the name of a program that it cannot find.
-fn list_unsplit_arguments(spec: &ContainerSpec) -> impl Iterator<Item = &str> {
-    let hooks = spec.post_start.iter().chain(&spec.pre_stop).map(|hook| &hook.command);
-    let commands = spec.entrypoint.iter().chain(&spec.command).chain(hooks);
+/// The end of a command's output. It can be read only with its secrets masked.
+#[derive(Default)]
+pub struct OutputTail(VecDeque<u8>);
 
-    let programs = commands.filter_map(|command| command.first());
-    programs.filter_map(|program| Some(program.split_once(' ')?.1))
+impl OutputTail {
+    /// Appends a piece of the output.
+    pub fn push(&mut self, bytes: &[u8]) {
+        self.0.extend(bytes);
+        self.0.drain(..self.0.len().saturating_sub(MAX_KEPT_BYTES));
+    }
+
+    /// Returns the last whole lines that fit into a message.
+    pub fn quote(&mut self, secrets: &KnownSecrets) -> String {
+        // Masking comes first, because a secret that is cut in two is not recognised.
+        let masked = secrets.mask(&String::from_utf8_lossy(self.0.make_contiguous()));
+        let output = masked.trim();
+
+        let from = output.ceil_char_boundary(output.len().saturating_sub(MAX_QUOTED_BYTES));
+        match output[from..].split_once('\n') {
+            Some((_, whole)) if from > 0 => whole.to_owned(),
+            _ => output[from..].to_owned(),
+        }
+    }
 }
 
 /// Masks the password in `scheme://user:password@host`.
@@ -118,6 +191,45 @@ mod tests {
     fn show(code: ErrorCode, message: &str) -> String {
         let reason = Reason { code: Some(code), message: message.to_owned() };
         mask_reason(&replica_with_secrets(), reason).message
+    }
+
+    fn quote(secret: &str, output: &str) -> String {
+        let mut secrets = KnownSecrets::default();
+        secrets.add(secret);
+
+        let mut tail = OutputTail::default();
+        for piece in output.as_bytes().chunks(7) {
+            tail.push(piece);
+        }
+        tail.quote(&secrets)
+    }
+
+    #[test]
+    fn a_quote_has_the_last_whole_lines_or_characters() {
+        let line = "ä".repeat(MAX_QUOTED_BYTES);
+        assert_eq!(quote("", " \n"), "");
+        assert_eq!(quote("", &format!("{line}\nnext to last\nlast\n")), "next to last\nlast");
+        assert_eq!(quote("", &format!("{line}.")), "ä".repeat(MAX_QUOTED_BYTES / 2 - 1) + ".");
+    }
+
+    #[test]
+    fn no_part_of_a_secret_is_quoted_wherever_the_output_is_cut() {
+        let key_file = "XXXXXXXX\n".repeat(600);
+        for (secret, printed) in
+            [("XXXXXXXX", "XXXXXXXX"), ("", "pg://user:XXXXXXXX@db"), (&key_file, &key_file)]
+        {
+            for length in MAX_QUOTED_BYTES - 30..MAX_QUOTED_BYTES {
+                let quoted = quote(secret, &format!("{printed} {}", ".".repeat(length)));
+                assert!(!quoted.contains('X'), "{quoted}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_secrets_of_the_previous_revision_are_masked_while_it_stops() {
+        let mut replica = sample::replica_of("shop.db.1", 2, sample::spec("postgres:17"));
+        replica.retired.insert(1, replica_with_secrets().spec.unwrap());
+        assert_eq!(mask(&replica, "bad token postgres-and-more"), "bad token •••");
     }
 
     #[test]

@@ -41,6 +41,8 @@ pub use images::cleaner::{ImageCleaner, ImageNeeds};
 pub use images::usage::NeededImages;
 #[doc(hidden)]
 pub use killed::KilledContainers;
+#[doc(hidden)]
+pub use masking::{KnownSecrets, OutputTail};
 pub(crate) use network_readiness::RESOLV_CONF;
 pub use network_readiness::{NetworkProgress, NetworkReadiness, NetworkReadinessWatch};
 #[doc(hidden)]

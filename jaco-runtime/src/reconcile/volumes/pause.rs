@@ -26,8 +26,10 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::owed_hooks::OwedHooks;
 use crate::{
-    container::{Container, ContainerMounts, ContainerStatus, ExecControl, RuntimeError, Signal},
-    reconcile::{engine::SharedEngine, marks, worker::hooks},
+    container::{
+        Container, ContainerMounts, ContainerStatus, ExecControl, RuntimeError, Signal, label,
+    },
+    reconcile::{engine::SharedEngine, marks, masking::KnownSecrets, worker::hooks},
     spec::cluster_labels,
 };
 
@@ -408,10 +410,21 @@ impl SharedEngine {
             .copy_hooks(point)
             .map_err(|error| PauseError::Hook(format!("{}: {error}", container.name)))?;
 
+        let [deployment, service] = [label::DEPLOYMENT, label::SERVICE]
+            .map(|key| container.labels.get(key).map_or("", String::as_str));
+        let secrets = KnownSecrets::from_service(self.newest().as_deref(), deployment, service);
+        let secrets = commands.iter().fold(secrets, KnownSecrets::with_hook);
+
         let mut unfinished = None;
         let id = &container.id;
-        let running =
-            hooks::run_in_order(&*self.runtime, id, &commands, HOOK_TIMEOUT, &mut unfinished);
+        let running = hooks::run_in_order(
+            &*self.runtime,
+            id,
+            &commands,
+            &secrets,
+            HOOK_TIMEOUT,
+            &mut unfinished,
+        );
         let outcome = tokio::select! {
             biased;
             () = cancelled => None,

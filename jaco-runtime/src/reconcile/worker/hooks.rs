@@ -1,6 +1,6 @@
 //! Runs the hooks of a container while its worker continues.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use futures::StreamExt as _;
 use jaco_model::model::{AssignedReplica, Hook};
@@ -13,14 +13,13 @@ use crate::{
     reconcile::{
         engine::SharedEngine,
         hooks::{self, FailedHook, HookFailure, Point},
+        masking::{KnownSecrets, OutputTail},
         memory::{RunId, WorkerMemory},
         report::wait_until,
         step::{Desired, WorkerStep},
     },
 };
 
-/// Largest part of a hook's output that is kept, from the end.
-const MAX_OUTPUT_BYTES: usize = 4 << 10;
 /// Time to read the remaining output of a hook that has ended. It may leave processes that keep its output open.
 const OUTPUT_DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -56,7 +55,11 @@ impl Worker {
         tracing::debug!(replica = self.key, %point, count = hooks.len(), "running hooks");
         let engine = self.engine.clone();
         let of = run.clone();
-        let task = tokio::spawn(async move { run_all(&engine, point, &of, &hooks, limit).await });
+        let secrets = KnownSecrets::default().with_replica(replica);
+        let task =
+            tokio::spawn(
+                async move { run_all(&engine, point, &of, &hooks, &secrets, limit).await },
+            );
         self.memory().hooks.mark_begun(point, &run, at);
         self.hooks = Some(RunningHooks { point, run, task: AbortOnDropHandle::new(task) });
     }
@@ -115,9 +118,10 @@ async fn run_all(
     point: Point,
     run: &RunId,
     hooks: &[Hook],
+    secrets: &KnownSecrets,
     limit: Duration,
 ) -> HooksOutcome {
-    let outcome = run_in_order(&*engine.runtime, &run.0, hooks, limit, &mut None).await?;
+    let outcome = run_in_order(&*engine.runtime, &run.0, hooks, secrets, limit, &mut None).await?;
     if outcome.is_ok() && point == Point::PostStart {
         engine.marks.set(run);
     }
@@ -130,21 +134,22 @@ pub(in crate::reconcile) async fn run_in_order(
     runtime: &dyn ContainerRuntime,
     id: &str,
     hooks: &[Hook],
+    secrets: &KnownSecrets,
     limit: Duration,
     unfinished: &mut Option<Arc<dyn ExecControl>>,
 ) -> HooksOutcome {
     let deadline = Instant::now() + limit;
     for (index, hook) in hooks.iter().enumerate() {
-        let mut output = VecDeque::new();
+        let mut output = OutputTail::default();
         let ended = run_one(runtime, id, hook, &mut output, unfinished);
         let failure = match tokio::time::timeout_at(deadline, ended).await {
             Ok(Ok(0)) => continue,
             Ok(Ok(code)) => HookFailure::Code(code),
             Ok(Err(error)) if error.is_unreachable() => return Err(error),
-            Ok(Err(error)) => HookFailure::NotStarted(error.to_string()),
+            Ok(Err(error)) => HookFailure::NotStarted(secrets.mask(&error.to_string())),
             Err(_) => HookFailure::TimedOut(limit),
         };
-        let output = String::from_utf8_lossy(output.make_contiguous()).into_owned();
+        let output = output.quote(secrets);
         return Ok(Err(FailedHook { number: index + 1, failure, output }));
     }
     Ok(Ok(()))
@@ -155,7 +160,7 @@ async fn run_one(
     runtime: &dyn ContainerRuntime,
     id: &str,
     hook: &Hook,
-    kept: &mut VecDeque<u8>,
+    kept: &mut OutputTail,
     unfinished: &mut Option<Arc<dyn ExecControl>>,
 ) -> Result<i64, RuntimeError> {
     let Exec { input, mut output, control } = runtime.exec(id, &hook.to_exec()).await?;
@@ -168,10 +173,7 @@ async fn run_one(
     loop {
         tokio::select! {
             piece = output.next() => match piece {
-                Some(Ok(piece)) => {
-                    kept.extend(piece.bytes);
-                    kept.drain(..kept.len().saturating_sub(MAX_OUTPUT_BYTES));
-                }
+                Some(Ok(piece)) => kept.push(&piece.bytes),
                 Some(Err(error)) if error.is_unreachable() => return Err(error),
                 Some(Err(_)) | None => break,
             },

@@ -10,8 +10,9 @@ use jaco_api::model::{
     ContainerSpec, ExecCommand, Healthcheck, Hook, Mount, MountSource, TransferPhase,
     VolumeTransfer, transferred_volume_name,
 };
-use jaco_runtime::container::{
-    ContainerLogQuery, ContainerRequest, Exec, Labels, RuntimeError, VolumeRequest,
+use jaco_runtime::{
+    container::{ContainerLogQuery, ContainerRequest, Exec, Labels, RuntimeError, VolumeRequest},
+    reconcile::{KnownSecrets, OutputTail},
 };
 use jaco_volumes::Mirror;
 use tokio::{
@@ -19,7 +20,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::{MAX_QUOTED_BYTES, SILENCE_TIMEOUT, load::LoadJob, writer::WritingService};
+use super::{SILENCE_TIMEOUT, load::LoadJob, writer::WritingService};
 use crate::{
     assignment::gather_files,
     node::{
@@ -126,9 +127,16 @@ impl NodeTransfers {
         let directory = self.locate(&scratch).await?;
 
         // After a failure, the transfer ends, and the sweep removes the container.
-        let container = self.start_loader(transfer, &job.service, &scratch).await?;
-        self.wait_for_server(&container, job).await?;
-        self.feed(&container, &job.command, dump).await?;
+        let request = self.prepare_loader(transfer, &job.service, &scratch).await?;
+        let container = self.runtime.create(&request).await?;
+        self.runtime.start(&container).await?;
+
+        let secrets = KnownSecrets::default()
+            .with_spec(&request.spec)
+            .with_files(&request.files)
+            .with_hook(&job.command);
+        self.wait_for_server(&container, job, &secrets).await?;
+        self.feed(&container, &job.command, dump, &secrets).await?;
         let grace = job.service.container.grace().to_std();
         self.runtime.stop_within(&container, grace.max(STOP_TIMEOUT)).await?;
 
@@ -142,12 +150,13 @@ impl NodeTransfers {
         self.remove_loader(&transfer.id).await
     }
 
-    async fn start_loader(
+    /// Fetches the image and the files of a loader, and describes its container.
+    async fn prepare_loader(
         &self,
         transfer: &VolumeTransfer,
         service: &WritingService,
         scratch: &str,
-    ) -> Result<String, TransferError> {
+    ) -> Result<ContainerRequest, TransferError> {
         let mut mounts = Vec::new();
         for mount in &service.container.mounts {
             mounts.extend(self.replace_mount(transfer, service, mount, scratch).await?);
@@ -171,17 +180,14 @@ impl NodeTransfers {
             return Err(TransferError::fail(format!("loading the dump needs {first}")));
         }
 
-        let request = ContainerRequest {
+        Ok(ContainerRequest {
             name: name_container(&transfer.id),
             labels: Labels::new(),
             spec: Arc::new(spec),
             networks: Vec::new(),
             files,
             lead: None,
-        };
-        let container = self.runtime.create(&request).await?;
-        self.runtime.start(&container).await?;
-        Ok(container)
+        })
     }
 
     /// Returns what a loader has in place of a mount of its service. It can write only to the
@@ -232,13 +238,18 @@ impl NodeTransfers {
         Ok(Some(Mount { source, ..read_only }))
     }
 
-    async fn wait_for_server(&self, container: &str, job: &LoadJob) -> Result<(), TransferError> {
+    async fn wait_for_server(
+        &self,
+        container: &str,
+        job: &LoadJob,
+        secrets: &KnownSecrets,
+    ) -> Result<(), TransferError> {
         let WritingService { deployment, name, .. } = &job.service;
         let began = Instant::now();
         loop {
             let status = self.read_server_files(container).await;
             if !self.runtime.inspect(container).await?.status.is_alive() {
-                let output = self.read_last_lines(container).await;
+                let output = secrets.mask(&self.read_last_lines(container).await);
                 return Err(TransferError::fail(format!(
                     "{deployment}/{name} does not start on an empty volume without a network: \
                      {output}"
@@ -289,6 +300,7 @@ impl NodeTransfers {
         container: &str,
         command: &Hook,
         mut dump: VolumeChunks,
+        secrets: &KnownSecrets,
     ) -> Result<(), TransferError> {
         let request = ExecCommand { stdin: true, ..command.to_exec() };
         let Exec { mut input, mut output, control } =
@@ -306,14 +318,13 @@ impl NodeTransfers {
             Ok(input.shutdown().await.is_ok())
         };
         let reading = async {
-            let mut errors = Vec::new();
+            let mut errors = OutputTail::default();
             while let Some(Ok(piece)) = output.next().await {
                 if piece.stderr {
-                    errors.extend(piece.bytes);
-                    errors.drain(..errors.len().saturating_sub(MAX_QUOTED_BYTES));
+                    errors.push(&piece.bytes);
                 }
             }
-            (control.wait().await, errors)
+            (control.wait().await, errors.quote(secrets))
         };
 
         let mut reading = std::pin::pin!(reading);
@@ -326,8 +337,7 @@ impl NodeTransfers {
             0 if is_read => Ok(()),
             0 => Err(TransferError::fail("the `load` command has not read the whole dump")),
             code => Err(TransferError::fail(format!(
-                "loading the dump has failed with code {code}: {}",
-                String::from_utf8_lossy(&errors).trim()
+                "loading the dump has failed with code {code}: {errors}"
             ))),
         }
     }

@@ -19,9 +19,11 @@ use jaco_api::{
     error::ApiError,
     model::{DumpPreset, Hook, VolumeBackup, VolumeTransfer},
 };
+use jaco_runtime::reconcile::{KnownSecrets, OutputTail};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::{io::StreamReader, sync::CancellationToken};
 
+use self::writer::WritingService;
 use super::{NodeTransfers, error::TransferError, files::BlockingStream, streams::stream_output};
 use crate::rpc::{
     CommandOutput, RunningCommand, VolumeChunks, VolumeStreamItem, interrupt_chunks,
@@ -30,8 +32,6 @@ use crate::rpc::{
 
 /// A command that writes nothing for this time is hanging.
 const SILENCE_TIMEOUT: Duration = Duration::from_mins(30);
-/// The length of the end of standard error that explains a failure.
-const MAX_QUOTED_BYTES: usize = 300;
 
 /// A dump command, and the container in which it runs.
 struct DumpCommand {
@@ -39,13 +39,15 @@ struct DumpCommand {
     hook: Hook,
     /// Its name in messages.
     program: String,
+    secrets: KnownSecrets,
 }
 
 /// Turns the output of a dump command into a stream that only exit code 0 completes.
 struct DumpOutput {
     program: String,
+    secrets: KnownSecrets,
     /// The end of standard error so far.
-    errors: Vec<u8>,
+    errors: OutputTail,
 }
 
 impl DumpOutput {
@@ -55,19 +57,19 @@ impl DumpOutput {
             CommandOutput::Stdout(bytes) if bytes.is_empty() => Ok(None),
             CommandOutput::Stdout(bytes) => Ok(Some(VolumeStreamItem::Data(bytes))),
             CommandOutput::Stderr(bytes) => {
-                self.errors.extend(bytes);
-                let excess = self.errors.len().saturating_sub(MAX_QUOTED_BYTES);
-                self.errors.drain(..excess);
+                self.errors.push(&bytes);
                 Ok(None)
             }
             CommandOutput::Exited(0) => Ok(Some(VolumeStreamItem::End)),
-            CommandOutput::Exited(126 | 127) if self.errors.is_empty() => {
-                Err(TransferError::fail(format!("the container cannot run `{program}`")))
+            CommandOutput::Exited(code) => {
+                let errors = self.errors.quote(&self.secrets);
+                Err(TransferError::fail(match code {
+                    126 | 127 if errors.is_empty() => {
+                        format!("the container cannot run `{program}`")
+                    }
+                    _ => format!("`{program}` has exited with code {code}: {errors}"),
+                }))
             }
-            CommandOutput::Exited(code) => Err(TransferError::fail(format!(
-                "`{program}` has exited with code {code}: {}",
-                String::from_utf8_lossy(&self.errors).trim()
-            ))),
         }
     }
 }
@@ -78,7 +80,8 @@ impl NodeTransfers {
         &self,
         transfer: &VolumeTransfer,
     ) -> Result<VolumeChunks, TransferError> {
-        let DumpCommand { container, hook, program } = self.find_dump_command(transfer).await?;
+        let DumpCommand { container, hook, program, secrets } =
+            self.find_dump_command(transfer).await?;
         let no_input = stream::pending().boxed();
         let started = self.api.containers.run(&container, hook.to_exec(), no_input).await;
         let RunningCommand { output, work } = started.map_err(TransferError::Retry)?;
@@ -90,7 +93,7 @@ impl NodeTransfers {
             Err(_elapsed) => Err(TransferError::fail("the dump has stopped writing").into()),
         });
 
-        let mut dump = DumpOutput { program, errors: Vec::new() };
+        let mut dump = DumpOutput { program, secrets, errors: OutputTail::default() };
         let items =
             output.try_filter_map(move |output| ready(dump.accept(output).map_err(ApiError::from)));
         Ok(require_end(items))
@@ -122,8 +125,14 @@ impl NodeTransfers {
             Some(preset) => scripts::dump(preset, dump, &service),
             None => dump.clone(),
         };
-        let program = dump.command.first().cloned().unwrap_or_default();
-        Ok(DumpCommand { container: container.ok_or_else(not_running)?, hook, program })
+
+        let assignment = self.assignments.borrow().clone();
+        let WritingService { deployment, name, .. } = &service;
+        let secrets =
+            KnownSecrets::from_service(assignment.as_deref(), deployment.as_str(), name.as_str())
+                .with_hook(dump);
+        let program = secrets.mask(dump.command.first().map_or("", String::as_str));
+        Ok(DumpCommand { container: container.ok_or_else(not_running)?, hook, program, secrets })
     }
 
     /// Returns the dump of a transfer's source. The command starts with the first read, and reading

@@ -88,3 +88,29 @@ async fn the_successor_of_a_container_runs_its_after_hook() {
     assert_ne!(second, first);
     assert_eq!(done.as_deref(), Some(&b"on\n"[..]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_secret_that_a_failing_command_prints_is_masked() {
+    let mut compose = database(&["data"]);
+    compose["services"]["db"]["environment"] = json!({"POSTGRES_PASSWORD": "hunter2"});
+    let failing = json!(["sh", "-c", "echo wrong password hunter2 >&2; exit 1"]);
+    let assert_masked = async |started: Result<StartedTransfer, Error>| {
+        let failure = started.unwrap().wait_at_most(WAIT_TIMEOUT).await.unwrap_err();
+        assert!(failure.to_string().contains("wrong password •••"), "{failure}");
+    };
+
+    let shop = Shop::start().await;
+    let data = shop.volume("shop/data");
+    for options in [
+        json!({"before": failing}),
+        json!({"after": failing}),
+        json!({"backup": {"dump": failing}}),
+    ] {
+        shop.apply(&compose, &json!({"data": options})).await;
+        assert_masked(data.start_backup(&VolumeBackupOptions::new()).await).await;
+    }
+
+    shop.apply(&compose, &dumped(&json!({"dump": "echo rows", "load": failing}))).await;
+    shop.back_up("shop/data").await;
+    assert_masked(data.start_restore(&RestoreOptions::new()).await).await;
+}
