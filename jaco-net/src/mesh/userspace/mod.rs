@@ -9,6 +9,7 @@ mod failure_signal;
 mod tun;
 mod tunnel;
 mod udp;
+mod udp_receiver;
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 

@@ -19,6 +19,8 @@ use crate::NetError;
 
 /// The largest IP packet.
 const MAX_PACKET_BYTES: usize = 65535;
+/// The MTU may grow while a read waits, so the buffers have room to spare.
+const MIN_BUFFER_BYTES: usize = 4096;
 /// Maximum number of packets that wait for the interface.
 const MAX_QUEUED_PACKETS: usize = 1024;
 
@@ -41,7 +43,6 @@ pub(super) fn open(
         device,
         segment: vec![0; VIRTIO_NET_HDR_LEN + MAX_PACKET_BYTES].into(),
         packets: Vec::new(),
-        packet_bytes: 0,
         sizes: [0; IDEAL_BATCH_SIZE],
         mtu,
         failure,
@@ -99,43 +100,19 @@ async fn write(
 pub(super) struct TunReader {
     device: Arc<AsyncDevice>,
     segment: Box<[u8]>,
-    packets: Vec<PacketBuffer>,
-    /// The size of the packet that fits into each buffer.
-    packet_bytes: usize,
+    /// The buffers into which a segment is split.
+    packets: Vec<Vec<u8>>,
     sizes: [usize; IDEAL_BATCH_SIZE],
     mtu: watch::Receiver<u16>,
     failure: TunnelFailure,
 }
 
-/// A buffer for one packet.
-struct PacketBuffer(Packet);
-
-impl AsRef<[u8]> for PacketBuffer {
-    fn as_ref(&self) -> &[u8] {
-        &self.0
-    }
-}
-
-impl AsMut<[u8]> for PacketBuffer {
-    fn as_mut(&mut self) -> &mut [u8] {
-        &mut self.0
-    }
-}
-
 impl TunReader {
     /// Provides as many buffers as one segment can have packets. Each fits a whole packet.
-    fn refill(&mut self, pool: &PacketBufPool) {
-        let packet_bytes = usize::from(*self.mtu.borrow());
-        if packet_bytes > self.packet_bytes {
-            self.packets.clear();
-        }
-        self.packet_bytes = packet_bytes;
-        while self.packets.len() < IDEAL_BATCH_SIZE {
-            let mut packet = pool.get();
-            if packet.len() < packet_bytes {
-                packet.buf_mut().resize(packet_bytes, 0);
-            }
-            self.packets.push(PacketBuffer(packet));
+    fn fit_buffers(&mut self) {
+        let packet_bytes = usize::from(*self.mtu.borrow()).max(MIN_BUFFER_BYTES);
+        if self.packets.first().is_none_or(|buffer| buffer.len() < packet_bytes) {
+            self.packets = vec![vec![0; packet_bytes]; IDEAL_BATCH_SIZE];
         }
     }
 }
@@ -143,10 +120,10 @@ impl TunReader {
 impl IpRecv for TunReader {
     async fn recv<'a>(
         &'a mut self,
-        pool: &mut PacketBufPool,
+        _: &mut PacketBufPool,
     ) -> io::Result<impl Iterator<Item = Packet<Ip>> + Send + 'a> {
         let count = loop {
-            self.refill(pool);
+            self.fit_buffers();
             let Self { device, segment, packets, sizes, .. } = &mut *self;
             match device.recv_multiple(segment, packets, sizes, 0).await {
                 Ok(count) => break count,
@@ -158,14 +135,11 @@ impl IpRecv for TunReader {
                 Err(error) => tracing::trace!(%error, "a packet from the mesh interface was lost"),
             }
         };
-        let sizes = &self.sizes;
-        let filled = self.packets.drain(..count).zip(sizes).filter_map(
-            |(PacketBuffer(mut packet), size)| {
-                packet.truncate(*size);
-                packet.try_into_ip().ok()
-            },
-        );
-        Ok(filled)
+
+        // The pool is not used, because it never frees the buffers of a burst.
+        let filled = self.packets.iter().zip(&self.sizes).take(count);
+        Ok(filled
+            .filter_map(|(buffer, size)| Packet::copy_from(&buffer[..*size]).try_into_ip().ok()))
     }
 
     fn mtu(&self) -> MtuWatcher {

@@ -14,16 +14,16 @@ use std::{
 };
 
 use gotatun::{
-    packet::{Packet, PacketBufPool},
+    packet::Packet,
     udp::{
-        UdpRecv, UdpSend, UdpTransportFactory, UdpTransportFactoryParams,
+        UdpSend, UdpTransportFactory, UdpTransportFactoryParams,
         socket::{UdpSocket, UdpSocketFactory},
     },
 };
 use nix::sys::socket::{ControlMessage, MsgFlags, SockaddrStorage, sendmsg};
 use tokio::{io::Interest, sync::watch};
 
-use super::failure_signal::TunnelFailure;
+use super::{failure_signal::TunnelFailure, udp_receiver::UdpReceiver};
 
 /// Size of the socket buffers. The system may limit it.
 const SOCKET_BUFFER_BYTES: usize = 7 << 20;
@@ -74,45 +74,7 @@ impl UdpTransportFactory for UdpPort {
         };
         let segmenting = Arc::clone(&self.segmenting);
         let sender = UdpSender { socket: socket.clone(), segmenting, _guard: self.guard.clone() };
-        Ok((
-            sender,
-            UdpReceiver { socket, failure: self.failure.clone(), _guard: self.guard.clone() },
-        ))
-    }
-}
-
-/// Receives datagrams.
-pub(super) struct UdpReceiver {
-    socket: UdpSocket,
-    failure: TunnelFailure,
-    _guard: PortGuard,
-}
-
-impl UdpReceiver {
-    fn report_failure<T>(&self, outcome: io::Result<T>) -> io::Result<T> {
-        if outcome.is_err() {
-            self.failure.report();
-        }
-        outcome
-    }
-}
-
-impl UdpRecv for UdpReceiver {
-    type RecvManyBuf = <UdpSocket as UdpRecv>::RecvManyBuf;
-
-    async fn recv_from(&mut self, pool: &mut PacketBufPool) -> io::Result<(Packet, SocketAddr)> {
-        let received = self.socket.recv_from(pool).await;
-        self.report_failure(received)
-    }
-
-    async fn recv_many_from(
-        &mut self,
-        buffer: &mut Self::RecvManyBuf,
-        pool: &mut PacketBufPool,
-        packets: &mut Vec<(Packet, SocketAddr)>,
-    ) -> io::Result<()> {
-        let received = self.socket.recv_many_from(buffer, pool, packets).await;
-        self.report_failure(received)
+        Ok((sender, UdpReceiver::new(socket, self.failure.clone(), self.guard.clone())))
     }
 }
 
