@@ -1,4 +1,4 @@
-//! Thaws a container even if the engine has deadlocked.
+//! Thaws a container even if the engine has deadlocked or died.
 //!
 //! With containerd 1.6, a command or health check that starts during the freeze is frozen halfway.
 //! The request to unpause then waits for it for 30 seconds or longer, and so does every inspection.
@@ -78,10 +78,15 @@ impl DockerRuntime {
     }
 
     async fn request_unpause(&self, id: &str) -> Result<(), RuntimeError> {
-        let client = self.client().await?;
-        let mut request = pin!(client.unpause_container(id));
+        let mut request =
+            pin!(async { self.client().await?.unpause_container(id).await.engine(self, "pause") });
         if let Ok(result) = timeout(UNPAUSE_TIMEOUT, &mut request).await {
-            return result.engine(self, "pause");
+            // Containers outlive an engine that has crashed.
+            if result.as_ref().is_err_and(RuntimeError::is_unreachable) {
+                let is_thawed = set_frozen(id, false).await;
+                tracing::debug!(container = id, is_thawed, "thawing without the engine");
+            }
+            return result;
         }
 
         let is_thawed = set_frozen(id, false).await;
@@ -90,6 +95,6 @@ impl DockerRuntime {
             is_thawed,
             "the engine does not unpause a container; trying the kernel's freezer"
         );
-        request.await.engine(self, "pause")
+        request.await
     }
 }

@@ -9,6 +9,7 @@ use std::{
     future::pending,
     io,
     path::{Path, PathBuf},
+    pin::pin,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -37,6 +38,12 @@ const HOOK_TIMEOUT: Duration = Duration::from_mins(5);
 /// The time that an interrupted hook gets to end after each signal.
 const HOOK_GRACE: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The time that the engine gets for a request during a pause, even if the pause has less left.
+const MIN_ENGINE_TIMEOUT: Duration = Duration::from_secs(1);
+/// An inspection that takes longer has deadlocked, and ends only with the thaw.
+const MAX_INSPECTION_TIMEOUT: Duration = Duration::from_secs(5);
+/// The delay between two thaws while the engine is down or hangs.
+const THAW_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The time for which a worker may still see the result of an inspection from before the thaw.
 const THAW_GRACE: Duration = Duration::from_secs(5);
 /// The time for which an agent that stops waits for the thaw.
@@ -323,30 +330,57 @@ impl SharedEngine {
         }
 
         let began = Instant::now();
-        if freezes {
-            // All requests must end before a failure leads to the thaw.
-            let requests = marked.iter().map(|id| self.runtime.set_paused(id, true));
-            for result in join_all(requests).await {
-                result?;
-            }
+        if let Some(limit) = limit {
+            self.freeze(marked, limit.max(MIN_ENGINE_TIMEOUT)).await?;
         }
 
         // If the caller has gone, `done` is ready immediately.
         let _ = signals.frozen.send(());
-        let remaining = limit.unwrap_or(Duration::MAX).saturating_sub(began.elapsed());
-        if timeout(remaining, signals.done).await.is_err() {
+        let remaining = || limit.unwrap_or(Duration::MAX).saturating_sub(began.elapsed());
+        if timeout(remaining(), signals.done).await.is_err() {
             return Err(PauseError::Expired);
         }
 
-        // A writer that is no longer frozen may have changed the data during the work.
         if freezes {
-            for container in &writers {
-                if self.runtime.inspect(&container.id).await?.status != ContainerStatus::Paused {
-                    return Err(PauseError::Disturbed);
-                }
-            }
+            let limit = remaining().clamp(MIN_ENGINE_TIMEOUT, MAX_INSPECTION_TIMEOUT);
+            let checked = timeout(limit, self.require_frozen(&writers)).await;
+            checked.map_err(|_| RuntimeError::TimedOut { operation: "inspect" })??;
         }
         Ok(began)
+    }
+
+    /// Freezes containers. It returns only when all requests have ended, because a late one would
+    /// undo the thaw, but no container stays frozen beyond the `limit` for that.
+    async fn freeze(&self, ids: &[String], limit: Duration) -> Result<(), RuntimeError> {
+        let mut requests = pin!(join_all(ids.iter().map(|id| self.runtime.set_paused(id, true))));
+        if let Ok(results) = timeout(limit, &mut requests).await {
+            return results.into_iter().collect();
+        }
+
+        tracing::warn!(containers = ?ids, "the engine is too slow to pause; resuming all writers");
+        tokio::select! {
+            _ = requests => {}
+            _ = join_all(ids.iter().map(|id| self.keep_thawed(id))) => {}
+        }
+        Err(RuntimeError::TimedOut { operation: "pause" })
+    }
+
+    async fn keep_thawed(&self, id: &str) {
+        loop {
+            // This fails for a container that is not paused.
+            let _ = self.runtime.set_paused(id, false).await;
+            sleep(THAW_RETRY_DELAY).await;
+        }
+    }
+
+    /// Fails if a writer is no longer frozen, and so may have changed the data during the work.
+    async fn require_frozen(&self, writers: &[Container]) -> Result<(), PauseError> {
+        for container in writers {
+            if self.runtime.inspect(&container.id).await?.status != ContainerStatus::Paused {
+                return Err(PauseError::Disturbed);
+            }
+        }
+        Ok(())
     }
 
     /// Thaws containers and runs their hooks. Returns the time of the thaw.
@@ -394,7 +428,8 @@ impl SharedEngine {
                 }
                 Err(error) if error.is_not_found() => return Ok(None),
                 Err(error) if self.pauses.stop.is_cancelled() => return Err(error),
-                _ => sleep(POLL_INTERVAL).await,
+                Err(_) => sleep(THAW_RETRY_DELAY).await,
+                Ok(_) => sleep(POLL_INTERVAL).await,
             }
         }
     }

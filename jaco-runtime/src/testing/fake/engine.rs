@@ -313,6 +313,11 @@ impl ContainerRuntime for FakeRuntime {
     }
 
     async fn set_paused(&self, id: &str, is_paused: bool) -> Result<(), RuntimeError> {
+        let delay = self.lock().pause_delays.get(id).copied();
+        if is_paused && let Some(delay) = delay {
+            tokio::time::sleep(delay).await;
+        }
+
         let mut world = self.lock();
         world.check_reachable()?;
         let status = &mut world.container(id)?.seen.status;

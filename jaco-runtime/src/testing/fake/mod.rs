@@ -225,6 +225,12 @@ impl FakeRuntime {
         self.lock().delays.insert(op, takes);
         self
     }
+    /// Sets the time that it takes to pause the container with this id.
+    #[doc(hidden)]
+    pub fn delay_pause(&self, id: &str, takes: Duration) -> &Self {
+        self.lock().pause_delays.insert(id.to_owned(), takes);
+        self
+    }
     /// Lets the next request for an operation fail. Several errors are returned in order.
     pub fn fail_next(&self, op: Op, error: RuntimeError) -> &Self {
         self.lock().refusals.entry(op).or_default().push_back(error);

@@ -60,6 +60,8 @@ pub(super) struct FakeWorld {
     /// Programs that can be run in any container, with their scripts.
     pub(super) programs: BTreeMap<String, String>,
     pub(super) delays: BTreeMap<Op, Duration>,
+    /// The time that it takes to pause a container, by its id.
+    pub(super) pause_delays: BTreeMap<String, Duration>,
     pub(super) refusals: BTreeMap<Op, VecDeque<RuntimeError>>,
     pub(super) calls: Vec<Call>,
     pub(super) events: broadcast::Sender<EngineEvent>,
@@ -119,6 +121,7 @@ impl FakeWorld {
             containers: BTreeMap::new(),
             programs: BTreeMap::new(),
             delays: BTreeMap::new(),
+            pause_delays: BTreeMap::new(),
             refusals: BTreeMap::new(),
             calls: Vec::new(),
             events: broadcast::channel(4096).0,

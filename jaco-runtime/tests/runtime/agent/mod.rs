@@ -7,6 +7,7 @@ mod leftovers;
 mod networks;
 use crate::node;
 mod outages;
+mod pauses;
 use crate::sent;
 mod sent_directories;
 mod sent_files;

@@ -54,6 +54,7 @@ pub(crate) fn copies_stay_inside_their_volume_and_always_thaw(fleet: &mut Fleet)
         &mut Testbed::form(fleet)?,
         checks![
             self::links_to_the_host_are_not_followed,
+            self::a_pause_ends_if_the_engine_hangs_or_dies,
             self::a_pause_ends_at_its_limit_and_after_a_crash
         ],
     )
@@ -116,20 +117,9 @@ fn a_pause_ends_at_its_limit_and_after_a_crash(testbed: &mut Testbed<'_>) -> Out
     );
     assert_eq!(project.run("app", "ls /data")?, "");
 
-    // Docker rounds a relative time down to seconds, which would include the previous pause.
-    let since = format!("--since={:.6}", std::time::UNIX_EPOCH.elapsed()?.as_secs_f64());
-    let mut events = testbed
-        .fleet
-        .engine(host)
-        .command(&["events", &since, "--filter=event=pause"])
-        .stdout(Stdio::piped())
-        .spawn()?;
-    let configured = configure("max_pause: 1m, copy: 1h");
-    let paused =
-        configured.and_then(|_| Ok(events.stdout.as_mut().ok_or("no output")?.read(&mut [0])?));
+    wait_for_pause(testbed, host, || configure("max_pause: 1m, copy: 1h").map(drop))?;
     testbed.fleet.cluster_mut().nodes_mut().iter_mut().try_for_each(|node| node.kill())?;
-    events.kill().and(events.wait())?;
-    assert!(paused? > 0 && project.list_running("app")?.is_empty(), "the container is frozen");
+    assert!(project.list_running("app")?.is_empty(), "the container is frozen");
     // The daemon thaws it even without a quorum.
     testbed.fleet.cluster_mut().node_mut(host).spawn()?;
     project.assert_untouched("app", &container)?;
@@ -139,4 +129,63 @@ fn a_pause_ends_at_its_limit_and_after_a_crash(testbed: &mut Testbed<'_>) -> Out
             .map(drop)
             .map_err(|error| error.to_string())
     })?)
+}
+
+fn a_pause_ends_if_the_engine_hangs_or_dies(testbed: &mut Testbed<'_>) -> Outcome {
+    let script = "while true; do echo >/alive; sleep 0.1; done";
+    let service = render_script_service("app", script, &["data:/data"]);
+    let compose = service + "    stop_signal: SIGKILL\nvolumes: {data: {}}\n";
+    // This makes the pause long enough to strike in it.
+    let hook = "before: busybox dd if=/dev/urandom of=/data/table bs=1M count=300";
+
+    for (name, dies) in [("hung", false), ("dead", true)] {
+        let project = testbed.write_project(name, &compose)?;
+        let configure = |copy: &str| {
+            let options = format!("copy: {copy}, {hook}");
+            project.put(
+                "jaco.yaml",
+                format!("deployment: {name}\nvolumes: {{data: {{{options}}}}}"),
+            )?;
+            project.apply(&testbed.laptop).map(drop)
+        };
+        configure("off")?;
+        let (index, container) = project.locate("app")?;
+        wait_for_pause(testbed, index, || configure("1h"))?;
+
+        let host = testbed.fleet.cluster_mut().rig_mut().host_mut(index);
+        if dies {
+            host.kill_engine()?;
+        } else {
+            host.hang_engine(true);
+        }
+        container.run(&["busybox", "rm", "/alive"])?;
+        let thawed = until(Timeout::NORMAL, "the container to run without its engine", || {
+            container.run(&["cat", "/alive"]).map_err(|error| error.to_string())
+        });
+        host.hang_engine(false);
+        testbed.fleet.cluster_mut().rig_mut().start_missing_engines()?;
+        thawed?;
+
+        // The engine must not keep it marked as paused.
+        project.locate("app")?;
+        testbed.laptop.run(&["delete", name, "--volumes", WAIT])?;
+    }
+    Ok(())
+}
+
+/// Runs something that leads to a copy, and returns as soon as a host has paused a container.
+fn wait_for_pause(testbed: &Testbed<'_>, host: usize, cause: impl FnOnce() -> Outcome) -> Outcome {
+    // Docker rounds a relative time down to seconds, which would include the previous pause.
+    let since = format!("--since={:.6}", std::time::UNIX_EPOCH.elapsed()?.as_secs_f64());
+    let mut events = testbed
+        .fleet
+        .engine(host)
+        .command(&["events", &since, "--filter=event=pause"])
+        .stdout(Stdio::piped())
+        .spawn()?;
+
+    let mut output = events.stdout.take().ok_or("no output")?;
+    let paused = cause().and_then(|()| Ok(output.read_exact(&mut [0])?));
+    events.kill().and(events.wait())?;
+    paused
 }
