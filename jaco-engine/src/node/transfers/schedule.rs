@@ -207,6 +207,8 @@ impl NodeTransfers {
             Err(error) => {
                 if log.is_due(None, SWEEP_PATIENCE) {
                     tracing::warn!(%error, "cannot delete removed copies; trying again");
+                } else {
+                    tracing::debug!(%error, "cannot sweep the store of copies");
                 }
                 return false;
             }
