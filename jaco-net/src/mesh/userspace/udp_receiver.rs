@@ -101,6 +101,7 @@ fn read_address(stored: &SockaddrStorage) -> Option<SocketAddr> {
 #[cfg(test)]
 mod tests {
     use gotatun::udp::socket::SockOpt;
+    use jaco_test_machine::reserve_address;
     use nix::sys::socket::{setsockopt, sockopt::UdpGsoSegment};
     use tokio::sync::watch;
 
@@ -108,8 +109,8 @@ mod tests {
 
     #[tokio::test]
     async fn datagrams_arrive_whole_and_take_only_their_own_size() {
-        let socket = UdpSocket::bind("127.0.0.1:0".parse().unwrap(), SockOpt::default()).unwrap();
-        let sender = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        let socket = UdpSocket::bind(reserve_address(), SockOpt::default()).unwrap();
+        let sender = std::net::UdpSocket::bind(reserve_address()).unwrap();
         sender.connect(socket.local_addr().unwrap()).unwrap();
         let mut receiver = UdpReceiver::new(
             socket,
