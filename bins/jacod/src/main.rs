@@ -21,10 +21,10 @@ use std::{
 use clap::Parser;
 use jaco_api::model::BackupRecipient;
 
-/// The daemon allocates memory for many requests in parallel. The allocator of glibc needs more than twice as
-/// many instructions for this.
+/// The allocators of the C libraries are slow for many requests in parallel. With mimalloc, the resident memory
+/// grows with each backup and copy.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Run a JACO cluster node.
 #[derive(Debug, Parser)]

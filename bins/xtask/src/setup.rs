@@ -10,6 +10,8 @@ use crate::{
 
 /// The programs that the rig needs, with their packages.
 const NEEDED: &[(&str, &str)] = &[
+    // It builds the daemon's allocator.
+    ("make", "make"),
     ("dockerd", "docker.io"),
     ("docker", "docker-cli"),
     ("busybox", "busybox-static"),

@@ -32,7 +32,7 @@ pub(super) fn of_dependencies() -> Result<String> {
         let text = |key: &str| package[key].as_str().unwrap_or_default();
         let name = format!("{} {} ({})", text("name"), text("version"), text("license"));
         let directory = Path::new(text("manifest_path")).parent();
-        for licence in directory.map(read_licences).unwrap_or_default() {
+        for licence in directory.map(read_licences_of_crate).unwrap_or_default() {
             texts.entry(licence).or_default().insert(name.clone());
         }
     }
@@ -75,6 +75,15 @@ fn dependencies(metadata: &Value) -> Vec<&Value> {
 
 fn elements(value: &Value) -> &[Value] {
     value.as_array().map(Vec::as_slice).unwrap_or_default()
+}
+
+/// Returns the licences of a crate, and those of the C libraries in its directories, such as jemalloc.
+fn read_licences_of_crate(directory: &Path) -> Vec<String> {
+    let mut licences = read_licences(directory);
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+        licences.extend(read_licences(&entry.path()));
+    }
+    licences
 }
 
 /// Returns the texts of the licences in a directory.

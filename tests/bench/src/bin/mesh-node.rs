@@ -8,7 +8,7 @@ use jaco_net::{MeshConfig, MeshDevice as _, MeshPeer, PrivateKey, UserspaceMesh}
 
 /// The same allocator as in the daemon.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn key(number: u8) -> PrivateKey {
     PrivateKey::new([number; 32])
