@@ -21,7 +21,7 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/toolchain
-      - run: cargo run --release -p jaco-sim -- --minutes=60 --base="${GITHUB_RUN_NUMBER}000000" --keep-going
+      - run: cargo run --release -p jaco-sim -- --all-kinds --minutes=60 --base="${GITHUB_RUN_NUMBER}000000" --keep-going
 
   advisories:
     runs-on: ubuntu-24.04

@@ -23,6 +23,10 @@ const STEPS: &[(&str, &str)] = &[
     // This downloads RustSec's database, so it must not keep the licenses from passing offline.
     ("Advisories", "deny check advisories"),
     ("Simulator: 1,000 seeds", "run --release -p jaco-sim -- --seeds=1..1001 --keep-going"),
+    (
+        "Simulator: 100 seeds of each kind",
+        "run --release -p jaco-sim -- --all-kinds --seeds=1001..1101 --keep-going",
+    ),
     ("All tests in their long forms", "xtask test --all --require-rig"),
     ("All scenarios with the shipped binaries", "xtask test --all --only-rig --shipped"),
     ("Comparison with Docker Compose", "xtask compare compose"),

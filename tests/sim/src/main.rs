@@ -46,26 +46,29 @@ struct Arguments {
     #[arg(long, requires = "seed")]
     log: Option<String>,
     /// Runs an operator on volumes with contents, and keeps a ledger of them.
-    #[arg(long, conflicts_with = "sabotage")]
+    #[arg(long, group = "kind")]
     ledger: bool,
     /// Runs a database with `failover` through faults and planned work, with drifting clocks.
-    #[arg(long, conflicts_with_all = ["sabotage", "ledger"])]
+    #[arg(long, group = "kind")]
     failover: bool,
     /// Runs an incident, and compares the problems and their remedies with the truth.
-    #[arg(long, conflicts_with_all = ["sabotage", "ledger", "failover"])]
+    #[arg(long, group = "kind")]
     reports: bool,
     /// Runs a floating address and DNS records through faults and planned work.
-    #[arg(long, conflicts_with_all = ["sabotage", "ledger", "failover", "reports"])]
+    #[arg(long, group = "kind")]
     edge: bool,
     /// Runs an operator who deploys by pushing to a Git repository, through faults and planned work.
-    #[arg(long, conflicts_with_all = ["sabotage", "ledger", "failover", "reports", "edge"])]
+    #[arg(long, group = "kind")]
     repos: bool,
     /// Runs an operator who updates images, and undoes the updates that damage the data.
-    #[arg(long, conflicts_with_all = ["sabotage", "ledger", "failover", "reports", "edge", "repos"])]
+    #[arg(long, group = "kind")]
     updates: bool,
     /// Breaks an invariant on purpose.
-    #[arg(long, value_enum)]
+    #[arg(long, value_enum, group = "kind")]
     sabotage: Option<Sabotage>,
+    /// Runs the seeds for each kind of run in turn. The kinds share --minutes.
+    #[arg(long, group = "kind", conflicts_with = "seed")]
+    all_kinds: bool,
 }
 
 impl Arguments {
@@ -86,12 +89,12 @@ impl Arguments {
             RunKind::Faults(self.sabotage)
         }
     }
+}
 
-    /// Returns the command that prints the events of a seed.
-    fn describe_repetition(&self, seed: u64) -> String {
-        let options = self.kind().to_arguments().into_iter().map(|option| format!(" {option}"));
-        format!("cargo run -p jaco-sim -- --seed {seed} --trace{}", String::from_iter(options))
-    }
+/// Returns the command that prints the events of a seed.
+fn describe_repetition(kind: RunKind, seed: u64) -> String {
+    let options = kind.to_arguments().into_iter().map(|option| format!(" {option}"));
+    format!("cargo run -p jaco-sim -- --seed {seed} --trace{}", String::from_iter(options))
 }
 
 fn range(text: &str) -> Result<std::ops::Range<u64>, String> {
@@ -150,7 +153,7 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
     let took = report.converged.as_secs_f64();
     match report.violation {
         None if HAS_PANICKED.load(Ordering::Relaxed) => {
-            let command = arguments.describe_repetition(seed);
+            let command = describe_repetition(kind, seed);
             say(&format!("seed {seed}: a task panicked\nagain: {command}"));
             ExitCode::FAILURE
         }
@@ -171,7 +174,7 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
                  again: {}",
                 violation.invariant,
                 violation.what,
-                arguments.describe_repetition(seed)
+                describe_repetition(kind, seed)
             ));
             ExitCode::FAILURE
         }
@@ -205,31 +208,47 @@ fn many(arguments: &Arguments) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let plan = SeedPlan {
-        program,
-        first,
-        count,
-        time: minutes.map(|m| Duration::from_secs_f64(m * 60.0)),
-        jobs: arguments.jobs,
-        keep_going: arguments.keep_going,
-        kind: arguments.kind(),
-    };
+
+    let kinds: &[RunKind] = if arguments.all_kinds { &RunKind::ALL } else { &[arguments.kind()] };
+    let mut code = ExitCode::SUCCESS;
+    for &kind in kinds {
+        let plan = SeedPlan {
+            program: program.clone(),
+            first,
+            count,
+            time: minutes.map(|m| Duration::from_secs_f64(m * 60.0 / kinds.len() as f64)),
+            jobs: arguments.jobs,
+            keep_going: arguments.keep_going,
+            kind,
+        };
+        if !run_plan(&plan) {
+            code = ExitCode::FAILURE;
+            if !arguments.keep_going {
+                break;
+            }
+        }
+    }
+    code
+}
+
+/// Runs seeds of one kind, and returns whether all have succeeded.
+fn run_plan(plan: &SeedPlan) -> bool {
     let began = std::time::Instant::now();
     let on_result = |ran: &SeedResult| say(ran.output.trim_end());
-    match run_all(&plan, on_result) {
+    match run_all(plan, on_result) {
         Ok(summary) => {
             let ran = summary.ran;
             let failed = summary.failed.len();
             let took = began.elapsed().as_secs_f64();
             say(&format!("{ran} seeds in {took:.1} s, {failed} failed"));
             for ran in &summary.failed {
-                say(&format!("failed: {}", arguments.describe_repetition(ran.seed)));
+                say(&format!("failed: {}", describe_repetition(plan.kind, ran.seed)));
             }
-            if failed == 0 && ran > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+            failed == 0 && ran > 0
         }
         Err(error) => {
             say(&format!("no run could be started: {error}"));
-            ExitCode::FAILURE
+            false
         }
     }
 }

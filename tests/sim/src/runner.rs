@@ -48,6 +48,17 @@ pub enum RunKind {
 }
 
 impl RunKind {
+    /// The kinds whose runs must succeed.
+    pub const ALL: [Self; 7] = [
+        Self::Faults(None),
+        Self::Ledger,
+        Self::Failover,
+        Self::Reports,
+        Self::Edge,
+        Self::Repos,
+        Self::Updates,
+    ];
+
     /// Returns the options of `jaco-sim` that select this kind.
     #[must_use]
     pub fn to_arguments(self) -> Vec<&'static str> {
