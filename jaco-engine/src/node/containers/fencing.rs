@@ -189,6 +189,7 @@ mod tests {
         let margin = replaced.saturating_sub(began.elapsed());
         assert!(margin >= FENCE_MARGIN, "{margin:?}");
         assert!(began.elapsed() >= JOB_FENCE_DELAY);
+        assert_eq!(fencing.next_change, None, "only a new lease changes anything now");
     }
 
     #[tokio::test(start_paused = true)]

@@ -48,13 +48,17 @@ mod tests {
     use std::sync::Arc;
 
     use jaco_model::model::{
-        ContainerSpec, Digest, FileContent, NamedFile, NodeId, ServiceDefinition, Timestamp,
+        ContainerSpec, Digest, FileContent, NamedFile, NodeId, ServiceDefinition, Span, StopCause,
+        Timestamp, WriterStatus,
     };
 
     use super::*;
     use crate::{
         assignment::{Documents, project},
-        testing::world::{World, service},
+        testing::{
+            rows::{SOURCE, VolumeRows},
+            world::{World, service},
+        },
     };
 
     struct NoDocuments;
@@ -89,5 +93,32 @@ mod tests {
         run.restart.condition = RestartCondition::None;
         fence_jobs(&mut assignment);
         assert_eq!(fenced(&assignment), [false, true, false], "it never starts again");
+
+        assignment.replicas.values_mut().next().unwrap().tick = None;
+        fence_jobs(&mut assignment);
+        assert_eq!(fenced(&assignment), [true, true, false], "another node may run a job again");
+    }
+
+    #[test]
+    fn stopping_writers_are_held_unless_the_node_could_never_release_them() {
+        let stopping = WriterStatus::Stopping(StopCause::Shutdown);
+        for (writers, has_lease, delay, is_held) in [
+            (WriterStatus::Running, true, None, false),
+            (stopping, true, None, true),
+            (stopping, false, None, false),
+            (stopping, false, Some(Span::secs(9)), true),
+        ] {
+            let mut rows = VolumeRows::with_failover();
+            rows.edit_copy("standing", |copy| {
+                copy.standby.writers = writers;
+                copy.standby.fence_delay = delay;
+            });
+
+            let mut assignment = project(&rows.state, SOURCE, &NoDocuments, true).unwrap();
+            hold_writers(&rows.state, SOURCE, has_lease, &mut assignment);
+            let mut waits = assignment.replicas.values().flat_map(|own| &own.waiting_on);
+            let is_waiting = waits.any(|wait| wait == "the release of its copy on b");
+            assert_eq!(is_waiting, is_held, "{writers:?} {has_lease} {delay:?}");
+        }
     }
 }

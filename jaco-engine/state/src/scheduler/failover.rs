@@ -327,3 +327,6 @@ pub(super) fn is_being_recovered(state: &State, planned: &VolumeTransfer, now: T
             && is_recent(other)
     })
 }
+
+#[cfg(test)]
+mod tests;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jaco_api::model::{Availability, CopyRole, NodeCondition, NodeName, ReplicaState};
 use jaco_client::{Applied, Apply, PromoteOptions, StatusQuery};
 use jaco_engine::testing::cluster::host_name;
-use jaco_runtime::{ContainerRuntime as _, container::label};
+use jaco_runtime::{ContainerRuntime as _, container::label, testing::Op};
 use jaco_sim::{
     failover::{FailoverRun, Incident},
     trace::Trace,
@@ -276,11 +276,11 @@ async fn a_copy_that_is_too_old_or_has_vanished_is_a_problem() {
     let copy =
         shop.site.state().copies().find(|own| own.role == CopyRole::Standing).cloned().unwrap();
     let target = shop.site.cluster.host(shop.site.find_host(&copy.node));
-    target.engine().delay(jaco_runtime::testing::Op::CreateVolume, seconds(20));
+    target.engine().delay(Op::CreateVolume, seconds(20));
     shop.site.skip(Duration::from_hours(2));
     assert_eq!(shop.list_problem_titles().await, ["shop/data cannot fail over"]);
     let target = shop.site.cluster.host(shop.site.find_host(&copy.node));
-    target.engine().delay(jaco_runtime::testing::Op::CreateVolume, Duration::ZERO);
+    target.engine().delay(Op::CreateVolume, Duration::ZERO);
     shop.settle().await;
 
     shop.lose(&shop.node_of("shop/data")).await;
@@ -371,5 +371,46 @@ async fn a_daemon_that_cannot_read_its_deadline_fences_at_its_start() {
     shop.site.switch_on(at).await;
 
     sleep(seconds(2)).await;
+    assert_eq!(shop.count_running_on(at), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_writer_is_fenced_through_its_engine_and_without_it_if_that_hangs() {
+    let mut shop = Shop::with(&database(&["data"]), &failing_over()).await;
+    shop.write_and_copy("shop/data", "row").await;
+    let (at, _) = shop.locate("shop/data");
+    let engine = shop.site.cluster.host(at).engine().clone();
+    engine.delay(Op::Stop, seconds(60)).delay(Op::Remove, seconds(60));
+    let count_requests = || engine.count(Op::Stop) + engine.count(Op::Remove);
+    let before = count_requests();
+
+    shop.site.set_isolated(at, true);
+    let began = tokio::time::Instant::now();
+    shop.wait_until("the request", |_| count_requests() > before).await;
+    assert_eq!(shop.count_running_on(at), 1, "the engine gets a second");
+    shop.wait_until("the kill", |_| shop.count_running_on(at) == 0).await;
+    assert!(began.elapsed() < seconds(11), "{:?}", began.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_without_failover_leaves_no_deadline_for_the_service_manager() {
+    let shop = Shop::with(&database(&["data"]), &json!({"data": {"copy": "5s"}})).await;
+    shop.write_and_copy("shop/data", "row").await;
+
+    let host = shop.site.cluster.host(shop.locate("shop/data").0);
+    assert!(!host.data_dir().join("agent/fence.json").exists());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_host_that_boots_alone_does_not_start_a_writer_even_before_its_deadline() {
+    let volumes = json!({"data": {"failover": {"after": "5m", "max_loss": "1h"}}});
+    let mut shop = Shop::with(&database(&["data"]), &volumes).await;
+    let (at, _) = shop.locate("shop/data");
+
+    for host in shop.site.hosts() {
+        shop.site.switch_off(host).await;
+    }
+    shop.site.switch_on(at).await;
+    sleep(seconds(30)).await;
     assert_eq!(shop.count_running_on(at), 0);
 }

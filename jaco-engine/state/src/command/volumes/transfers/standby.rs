@@ -128,3 +128,6 @@ impl Row for ReportStandby {
         Ok(Self { copy: m.copy, node: parse("node", &m.node)?, report })
     }
 }
+
+#[cfg(test)]
+mod tests;

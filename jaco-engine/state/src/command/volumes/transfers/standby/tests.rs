@@ -1,0 +1,39 @@
+use super::*;
+use crate::testing::{rows::VolumeRows, world::name};
+
+/// Returns whether the report of a node is accepted.
+fn report(rows: &mut VolumeRows, node: &str, report: StandbyReport) -> bool {
+    let command = ReportStandby { copy: "standing".to_owned(), node: name(node), report };
+    rows.change(|tx| command.apply(tx)).is_ok()
+}
+
+#[test]
+fn only_the_node_that_knows_a_fact_may_report_it() {
+    let mut rows = VolumeRows::with_failover();
+    for node in ["a", "b", "c"] {
+        assert_eq!(report(&mut rows, node, StandbyReport::Released), node == "a");
+        assert_eq!(report(&mut rows, node, StandbyReport::Suspended(true)), node == "b");
+    }
+}
+
+#[test]
+fn a_copy_no_longer_fails_over_once_its_source_stops_fencing() {
+    let mut rows = VolumeRows::with_failover();
+    rows.edit_copy("standing", |copy| copy.fails_over = true);
+    for delay in [Some(Span::secs(9)), None] {
+        assert!(report(&mut rows, "a", StandbyReport::FenceDelay(delay)));
+        assert_eq!(rows.copy("standing").fails_over, delay.is_some());
+    }
+}
+
+#[test]
+fn released_writers_end_only_the_final_update_of_their_own_copy() {
+    for (copy, is_final, is_ended) in
+        [("standing", true, true), ("standing", false, false), ("other", true, false)]
+    {
+        let mut rows = VolumeRows::with_failover();
+        let update = rows.put_transfer(TransferKind::Copy, copy, |own| own.is_final = is_final);
+        assert!(report(&mut rows, "a", StandbyReport::Released));
+        assert_eq!(rows.state.transfer(&update.id).is_none(), is_ended, "{copy} {is_final}");
+    }
+}
