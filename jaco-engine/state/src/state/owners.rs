@@ -98,3 +98,29 @@ impl State {
         contested.map(|(resource, users)| (resource, users.owner.clone())).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::world::{World, name, service};
+
+    fn route(world: &mut World, deployment: &str, domain: &str) {
+        let route = RouteDefinition::new(domain, &format!("/{deployment}"), name("web"), 80);
+        world.deploy_with(deployment, &[("web", service(1), "v1")], vec![route]);
+    }
+
+    #[test]
+    fn a_domain_stays_with_its_first_user_and_only_a_contested_one_is_recorded() {
+        let mut world = World::with_current_version(&["a"]);
+        route(&mut world, "wiki", "wiki.example");
+        route(&mut world, "shop", "shop.example");
+
+        // All apply in the same instant, so only the record tells who was first.
+        let domain = ResourceName::new(ResourceKind::Domain, "shop.example");
+        for (deployment, routed) in [("blog", "shop.example"), ("mail", "mail.example")] {
+            route(&mut world, deployment, routed);
+            assert_eq!(*world.state().resource_users()[&domain].owner, "shop");
+            assert_eq!(world.state().owners.len(), 1);
+        }
+    }
+}

@@ -6,6 +6,7 @@ use jaco_api::{
     model::{PreviewSpec, Principal, Role},
 };
 
+use super::{domains::DomainClaimant, owners::Owner};
 use crate::{
     admission::{
         AdmittedManifest, admit_manifest, setting,
@@ -321,4 +322,38 @@ fn only_the_previews_that_exist_count_towards_the_limit_of_their_own_production(
 
     cluster.try_preview("b-app", "pr-1", limit).unwrap();
     assert_eq!(cluster.try_preview("a-app", "pr-2", limit).unwrap_err().code, ErrorCode::Conflict);
+}
+
+#[test]
+fn a_refusal_names_a_deployment_that_is_not_the_callers() {
+    let mut cluster = Cluster(world(&["a"]));
+    cluster.apply("b-old", &["b.shop.example"]);
+    cluster.apply("c-app", &["c.shop.example"]);
+
+    let message = cluster.try_route("b-app", "*.shop.example").unwrap_err().message;
+    assert!(message.contains("which includes a domain of deployment c-app"), "{message}");
+}
+
+#[test]
+fn a_wildcard_for_a_public_suffix_holds_no_names_further_down() {
+    Cluster::with_routes(&["*.com"]).try_route("b-app", "login.shop.com").unwrap();
+}
+
+#[test]
+fn the_domain_of_a_preview_reserves_nothing_against_its_own_family() {
+    let mut cluster = Cluster(world(&["a"]));
+    let preview = cluster.try_preview("a-app", "pr-1", &write_routes(&["shop.example"])).unwrap();
+    cluster.commit(preview);
+
+    let state = cluster.0.state();
+    let users = &state.resource_users();
+    let production = name("a-app");
+    for (deployment, preview_of, domain) in [
+        ("a-app", None, "shop.example"),
+        ("a-app", None, "x.pr-1.shop.example"),
+        ("a-app-pr-2", Some(&production), "x.pr-1.shop.example"),
+    ] {
+        let claimant = DomainClaimant { state, users, deployment: &name(deployment), preview_of };
+        assert_eq!(claimant.find_owner(domain), Owner::Nobody, "{deployment} {domain}");
+    }
 }

@@ -1,6 +1,7 @@
 //! Tests the rules of the gate that need no running node. `jaco-engine/tests/nodes/teams` has the table of all rules.
 
 mod ownership;
+mod previews;
 mod stored;
 mod warnings;
 
@@ -15,8 +16,10 @@ use crate::{
         AdmittedManifest, admit_manifest,
         tests::{deployer, world},
     },
+    command::{Command, Outcome, RecordVolumes, SetFile},
     seal::Keyring,
-    testing::world::World,
+    state::VolumeRecord,
+    testing::world::{World, name},
 };
 
 fn limited() -> Principal {
@@ -40,6 +43,23 @@ fn admit(
 fn read_document(compose: &str) -> DeploymentDefinition {
     let read = typed::read_storage(&source("deployment: b-app"), &source(compose), None);
     read.unwrap().0.document
+}
+
+/// Stores a secret or a config for some deployments, or for all.
+fn set_file(world: &mut World, id: &str, deployments: &[&str]) {
+    let content = jaco_state::testing::builders::sealed(b"x");
+    let deployments = deployments.iter().map(ToString::to_string).collect();
+    world.command(Command::SetFile(SetFile { id: name(id), content, size: 1, deployments }));
+}
+
+/// Records a volume of `a-app` that people know as `a-app/data`.
+fn record_volume(world: &mut World, volume: &str) {
+    let node = world.node_id("a");
+    let mut record = VolumeRecord::new(volume, node, &name("a-app"), false);
+    record.key = "data".to_owned();
+    let confirmed = BTreeMap::new();
+    let records = RecordVolumes { node, found: vec![record], confirmed, is_inventory: false };
+    assert_eq!(world.command(Command::RecordVolumes(records)), Outcome::Done);
 }
 
 fn try_service(world: &World, keys: &str, rest: &str) -> Option<ErrorCode> {
@@ -98,4 +118,38 @@ fn a_named_volume_waits_for_the_nodes_that_may_have_it() {
     let mount = |volume| try_service(&world, "image: nginx, volumes: ['data:/data']", volume);
     assert_eq!(mount("volumes: {data: {name: pgdata}}"), Some(ErrorCode::NodeUnreachable));
     assert_eq!(mount("volumes: {data: {}}"), None);
+}
+
+#[test]
+fn a_running_deployment_keeps_what_it_was_given_except_for_secrets() {
+    let with_image = |image| {
+        format!(
+            "services: {{web: {{image: {image}, secrets: [db]}}}}\nsecrets: {{db: {{external: true}}}}"
+        )
+    };
+    let mut world = world(&["a"]);
+    set_file(&mut world, "secret/db", &[]);
+    let given = with_image("a-app.web");
+    world.command(admit(&world, &deployer(), "deployment: b-app", &given).unwrap().into_command());
+
+    let is_permitted = |world: &World, compose: &str| {
+        let proposal = Proposal {
+            document: &read_document(compose),
+            active: Some(&read_document(&given)),
+            effect: Effect::Activate,
+            external_networks: &BTreeSet::new(),
+            preview_of: None,
+        };
+        review(world.state(), &limited(), &StorageFacts::default(), proposal).is_ok()
+    };
+    assert!(is_permitted(&world, &given));
+    assert!(!is_permitted(&world, &with_image("a-app.db")));
+
+    set_file(&mut world, "secret/db", &["a-*"]);
+    assert!(!is_permitted(&world, &given));
+}
+
+#[test]
+fn an_anonymous_volume_needs_no_permission() {
+    assert_eq!(try_service(&world(&["a"]), "image: nginx, volumes: [/data]", ""), None);
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jaco_api::{
     error::ErrorCode,
-    model::{ClusterId, CopyRole, DeploymentName, NodeId, VolumeCopy, VolumeRef},
+    model::{ClusterId, CopyRole, NodeId, VolumeCopy, VolumeRef},
     pb,
 };
 use jaco_state::updates::UpdateSelection;
@@ -13,12 +13,13 @@ use super::*;
 use crate::{
     admission::{
         Peer, VisibleDeployments, list_trash, member, permit_login, permit_purge, permit_volumes,
-        purge_volume, updates::permit_update,
+        purge_volume, repos::permit_settings, updates::permit_update,
     },
     command::{Command, Outcome, RecordVolumes, ReportStore},
     pki::PeerIdentity,
     registry_login::LoginSecret,
-    state::VolumeRecord,
+    state::{RepoSettings, VolumeRecord},
+    testing::world::stateful,
 };
 
 fn limited(role: Role) -> Principal {
@@ -35,6 +36,14 @@ fn deploy(world: &mut World, deployment: &str, keys: &str) {
         apply_named(deployment, world, &deployer(), &Source { name: String::new(), text });
     let outcome = world.command(admitted.unwrap().into_command());
     assert!(!matches!(outcome, Outcome::Rejected(_)), "{outcome:?}");
+}
+
+/// Lets the node `a` report a volume.
+fn find_volume(world: &mut World, volume: &str, owner: &str, is_external: bool) {
+    let node = world.node_id("a");
+    let found = vec![VolumeRecord::new(volume, node, &name(owner), is_external)];
+    let records = RecordVolumes { node, found, confirmed: BTreeMap::new(), is_inventory: false };
+    assert_eq!(world.command(Command::RecordVolumes(records)), Outcome::Done);
 }
 
 fn volume_of(deployment: &str) -> VolumeRef {
@@ -122,13 +131,12 @@ fn a_team_sees_no_listener_and_no_finding_of_another() {
 #[test]
 fn a_team_transfers_its_own_volumes_but_none_of_the_host() {
     let mut world = world(&["a"]);
-    let own: DeploymentName = name("b-app");
-    let node = world.node_id("a");
-    let found = [("jaco_b-app_data", false), ("pgdata", true), ("/srv/unused", true)]
-        .map(|(volume, is_external)| VolumeRecord::new(volume, node, &own, is_external));
-    let confirmed = BTreeMap::new();
-    let records = RecordVolumes { node, found: found.into(), confirmed, is_inventory: false };
-    assert_eq!(world.command(Command::RecordVolumes(records)), Outcome::Done);
+    for (volume, is_external) in
+        [("jaco_b-app_data", false), ("pgdata", true), ("/srv/unused", true)]
+    {
+        find_volume(&mut world, volume, "b-app", is_external);
+    }
+    world.deploy("b-app", &[("db", stateful(1, "pgdata"), "v1")]);
 
     let transfer = |who: &Principal, volume| to_code(permit_volumes(world.state(), who, [&volume]));
     let team = limited(Role::Admin);
@@ -184,4 +192,28 @@ fn a_purge_takes_only_the_trash_of_the_named_volume_on_the_named_node() {
     let purges = purge("a").unwrap();
     assert_eq!(Vec::from_iter(purges.iter().map(|purge| purge.deployment.as_str())), ["b-app"]);
     assert_eq!(to_code(purge("b")), Some(ErrorCode::VolumeNotFound));
+}
+
+#[test]
+fn a_refused_purge_does_not_take_the_trash_of_a_namesake_instead() {
+    let mut world = fill_trash();
+    find_volume(&mut world, "jaco_b-app_data", "a-app", false);
+
+    let purge = purge_volume(world.state(), &limited(Role::Admin), "jaco_b-app_data", None);
+    assert_eq!(to_code(purge), Some(ErrorCode::PermissionDenied));
+}
+
+#[test]
+fn only_a_privileged_caller_lets_a_repository_build_or_run_privileged_services() {
+    let plain = limited(Role::Admin);
+    let privileged = Principal { allow_privileged: true, ..plain.clone() };
+    permit_settings(&plain, &RepoSettings::default()).unwrap();
+
+    for settings in [
+        RepoSettings { allow_builds: true, ..RepoSettings::default() },
+        RepoSettings { allow_privileged: true, ..RepoSettings::default() },
+    ] {
+        assert_eq!(to_code(permit_settings(&plain, &settings)), Some(ErrorCode::PrivilegeDenied));
+        permit_settings(&privileged, &settings).unwrap();
+    }
 }

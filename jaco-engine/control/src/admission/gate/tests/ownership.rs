@@ -128,3 +128,13 @@ fn a_read_only_mount_uses_a_volume_without_writing_to_it() {
 
     assert_eq!((writes("data:/data"), writes("data:/data:ro")), (true, false));
 }
+
+#[test]
+fn a_volume_can_be_shared_under_the_name_that_people_know() {
+    let mut world = world(&["a"]);
+    record_volume(&mut world, "pgdata");
+    share(&mut world, "volume:a-app/data");
+
+    let volume = Resource::Volume { name: "pgdata".to_owned(), writes: true };
+    assert!(Owners::new(world.state(), &StorageFacts::default()).is_shared(&volume));
+}

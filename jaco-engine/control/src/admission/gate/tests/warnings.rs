@@ -1,5 +1,7 @@
 //! Tests the warnings about resources that a deployment may have taken by accident.
 
+use jaco_api::model::ResourceName;
+
 use super::*;
 use crate::testing::world::name;
 
@@ -42,4 +44,28 @@ fn the_network_of_another_deployment_is_an_accident_unless_it_is_external() {
 
     assert_eq!(review_team(&world, &compose, &[]).len(), 1);
     assert_eq!(review_team(&world, &compose, &["common"]).len(), 0);
+}
+
+#[test]
+fn a_domain_may_be_taken_by_accident_but_a_private_network_is_named_on_purpose() {
+    let proposal = Proposal {
+        document: &read_document("services: {web: {image: nginx}}"),
+        active: None,
+        effect: Effect::Activate,
+        external_networks: &BTreeSet::new(),
+        preview_of: None,
+    };
+    let warn = |kind, claimed| {
+        let resource = Resource::Claim(ResourceName::new(kind, claimed));
+        let found = Use { resource, owner: Owner::Deployment(name("a-app")), services: [].into() };
+        warn_about_accident(world(&["a"]).state(), proposal, &found)
+    };
+
+    let message = "b-app now uses domain shop.example of deployment a-app".to_owned();
+    let hint = Some("the new routes take requests from that deployment".to_owned());
+    assert_eq!(
+        warn(ResourceKind::Domain, "shop.example"),
+        Some(Diagnostic::of_cluster(message, hint))
+    );
+    assert_eq!(warn(ResourceKind::Network, "a-app/default"), None);
 }
