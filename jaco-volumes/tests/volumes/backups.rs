@@ -314,3 +314,19 @@ fn a_stream_is_returned_as_it_was_stored() {
     assert!(read == dump);
     fixture.run_restic("dump latest /dump | cmp - ../dump");
 }
+
+#[test]
+fn a_pack_is_rewritten_only_if_much_of_it_is_unused() {
+    for (unused, is_rewritten) in [("20K", false), ("60K", true)] {
+        let fixture = CopyFixture::in_memory();
+        fixture
+            .run(&format!("head -c {unused} /dev/urandom > old; head -c 80K /dev/urandom > kept"));
+        let forgotten = [fixture.back_up().id];
+        let find_largest = || fixture.run("ls -S ../repository/data/*/* | head -1");
+        let before = find_largest();
+
+        fixture.run("rm old");
+        fixture.try_backup(fixture.repository()).unwrap().0.prune(&forgotten).unwrap();
+        assert_eq!(find_largest() != before, is_rewritten, "{unused}");
+    }
+}

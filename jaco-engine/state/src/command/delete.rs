@@ -242,3 +242,6 @@ impl Row for DeleteDeployment {
         Ok(Self { deployment: parse("deployment", &m.deployment)?, volumes: m.volumes })
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -327,3 +327,6 @@ pub fn plan_upkeep(state: &State, own: &Node, now: Timestamp) -> CopyUpkeep {
             || list_copied_volumes(state, own).next().is_some(),
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -279,4 +279,24 @@ mod tests {
         let take = |(sequence, day)| VolumeBackup { sequence, ..backup(day, "data", 9) };
         assert_eq!(replay([(Some(1), 999), (Some(2), 5)].map(take), &[ONE]), "5");
     }
+
+    #[test]
+    fn a_damaged_backup_does_not_take_the_place_of_a_whole_one() {
+        let damaged = VolumeBackup { is_damaged: true, ..backup(2, "data", 9) };
+        let backups = [backup(0, "data", 9), backup(1, "data", 9), damaged, backup(3, "data", 9)];
+        assert_eq!(replay(backups, &[BackupRetention { last: 2, ..ONE }]), "1 2 3");
+    }
+
+    #[test]
+    fn a_larger_backup_stays_only_if_it_is_more_than_twice_as_large() {
+        for (bytes, kept) in [(200, "2"), (202, "1 2")] {
+            assert_eq!(replay([backup(1, "data", bytes), backup(2, "data", 100)], &[ONE]), kept);
+        }
+    }
+
+    #[test]
+    fn a_manual_backup_is_spared_until_its_thirtieth_day() {
+        let manual = |day| VolumeBackup { is_manual: true, ..backup(day, "data", 9) };
+        assert_eq!(replay([0, 1, 30].map(manual), &[ONE]), "1 30");
+    }
 }

@@ -1,8 +1,11 @@
 //! Tests which copies and volumes a command may delete.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
-use jaco_model::model::{CopyRole, DeletionCause, Timestamp, VolumeCopy, VolumeRef};
+use jaco_model::model::{
+    Availability, CopyRole, DeletionCause, NodeId, Timestamp, TransferKind, TransferPhase,
+    VolumeCopy, VolumeRef,
+};
 
 use crate::{
     assignment::{trash_to_fill, volumes_to_remove},
@@ -12,7 +15,10 @@ use crate::{
     },
     scheduler::transfers::{find_oldest_trash, plan_upkeep},
     state::VolumeRecord,
-    testing::world::{World, name, stateful},
+    testing::{
+        rows::{SOURCE, VolumeRows},
+        world::{World, name, stateful},
+    },
 };
 
 const VOLUME: &str = "jaco_shop_data";
@@ -149,4 +155,48 @@ fn adopted_and_external_volumes_are_not_left_for_jaco_to_remove() {
     find_volume(&mut world, VOLUME, |_| {});
     assert!(has_left_volumes(world.state(), &name("shop")));
     assert!(!has_left_volumes(run_database().state(), &name("shop")), "it is not deleted");
+}
+
+#[test]
+fn a_node_removes_only_its_own_deleted_volumes_that_nothing_uses() {
+    let mut rows = VolumeRows::with_failover();
+    rows.put_volume("live", |_| {});
+    rows.put_deleted("data", |_| {});
+    rows.put_deleted("unused", |_| {});
+    rows.put_deleted("adopted", |record| record.adopted = true);
+    rows.put_deleted("external", |record| Arc::make_mut(&mut record.volume).external = true);
+    rows.put_deleted("elsewhere", |record| Arc::make_mut(&mut record.volume).node = NodeId(2));
+
+    let list = |adopted| Vec::from_iter(volumes_to_remove(&rows.state, SOURCE, adopted));
+    assert_eq!([list(false), list(true)], [["jaco_shop_unused"], ["jaco_shop_adopted"]]);
+}
+
+#[test]
+fn the_trash_waits_for_a_volume_that_is_being_installed() {
+    let mut rows = VolumeRows::new();
+    for key in ["data", "wal"] {
+        rows.put_deleted(key, |record| record.disposal.trash = Some(key.to_owned()));
+    }
+    rows.put_transfer(TransferKind::Restore, "new", |own| own.phase = TransferPhase::Installing);
+    assert_eq!(trash_to_fill(&rows.state, SOURCE), ["wal"].into());
+}
+
+#[test]
+fn a_tombstone_lasts_until_its_node_has_reported_or_left() {
+    let mut world = World::with_current_version(&["a", "b", "c"]);
+    for node in ["b", "c"] {
+        add_copy(&mut world, node, CopyRole::Trash, node, None);
+        world.command(Command::RemoveCopy(RemoveCopy::new(node.to_owned(), DeletionCause::Purged)));
+    }
+    assert_eq!(world.state().tombstones.len(), 2);
+
+    let report = ReportStore { deleted: vec!["b".to_owned()], ..ReportStore::new(name("b")) };
+    world.command(Command::ReportStore(report));
+    world.node_availability("c", Availability::Leaving, true);
+    world.remove_node("c");
+
+    // A host that joins again under this name must keep its data.
+    let mut rows = VolumeRows::from_world(&world);
+    rows.change(|tx| tx.put_tombstone(&name("c"), "late", DeletionCause::Purged));
+    assert_eq!(rows.state.tombstones.len(), 0);
 }

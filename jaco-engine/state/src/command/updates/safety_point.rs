@@ -273,3 +273,6 @@ pub(super) fn cancel(tx: &mut Transaction<'_>, name: &DeploymentName) {
         withdraw_replica(tx, replica, true);
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -130,3 +130,6 @@ pub(super) fn detach_standing_copies(tx: &mut Transaction<'_>, name: &str, forme
         keep_for_good(tx, newest, "the data that had replaced it was lost");
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -236,3 +236,6 @@ impl Row for PurgeVolumes {
         })
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -278,3 +278,6 @@ pub(super) fn keep_previous(
     }
     tx.put_copy(copy);
 }
+
+#[cfg(test)]
+mod tests;

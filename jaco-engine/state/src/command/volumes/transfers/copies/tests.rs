@@ -1,0 +1,114 @@
+use std::sync::Arc;
+
+use jaco_model::model::CopyRole::{Previous, Standing, Temporary};
+
+use super::*;
+use crate::testing::{
+    rows::{NOW, SOURCE, VolumeRows, volume},
+    world::name,
+};
+
+#[test]
+fn a_witness_removes_only_its_own_volumes_from_a_copy() {
+    let mut rows = VolumeRows::new();
+    rows.put_volume("data", |_| {});
+    rows.put_volume("wal", |record| Arc::make_mut(&mut record.volume).node = NodeId(3));
+    rows.put_copy("old", Previous, &["data", "wal"], Some(NOW));
+    rows.edit_copy("old", |copy| {
+        for VolumeRef { name, .. } in &copy.volumes {
+            copy.lineages.0.insert(name.clone(), copy.lineages.of(name));
+        }
+    });
+
+    let mut removal = RemoveCopy::new("old".to_owned(), DeletionCause::Expired);
+    removal.witness = Some(SOURCE);
+    rows.change(|tx| removal.apply(tx)).unwrap();
+    assert_eq!(rows.copy("old").volumes, [volume("wal")]);
+    assert!(rows.copy("old").lineages.0.keys().eq([&volume("wal").name]));
+    let audited = &rows.state.audit_after(0).last().unwrap().payload;
+    assert_eq!([&audited["volume"], &audited["reason"]], ["shop/data", "expired"]);
+}
+
+#[test]
+fn a_copy_cannot_be_removed_while_a_transfer_reads_or_writes_it() {
+    for (id, phase, is_refused) in [
+        ("written", TransferPhase::Copying, true),
+        ("read", TransferPhase::Copying, true),
+        ("other", TransferPhase::Copying, false),
+        ("written", TransferPhase::Done, false),
+    ] {
+        let mut rows = VolumeRows::new();
+        rows.put_copy(id, Previous, &["data"], Some(NOW));
+        rows.put_transfer(TransferKind::Clone, "written", |transfer| {
+            transfer.source_copy = Some("read".to_owned());
+            transfer.phase = phase;
+        });
+
+        let removal = RemoveCopy::new(id.to_owned(), DeletionCause::Requested);
+        assert_eq!(rows.change(|tx| removal.apply(tx)).is_err(), is_refused, "{id} {phase}");
+    }
+}
+
+#[test]
+fn a_superseded_copy_is_deleted_only_if_nothing_in_it_is_needed() {
+    for (keys, is_complete, is_read, expected) in [
+        (&["data"][..], true, false, "deleted"),
+        (&["data"], true, true, "previous for 0 days"),
+        (&["data", "wal"], true, false, "previous for 0 days"),
+        (&["data", "wal"], false, false, "deleted"),
+        (&["data", "lost"], true, false, "previous"),
+    ] {
+        let mut rows = VolumeRows::with_failover();
+        rows.put_volume("wal", |_| {});
+        rows.put_copy("older", Standing, keys, None);
+        rows.edit_copy("older", |copy| copy.taken_at = is_complete.then_some(NOW));
+        if is_read {
+            rows.put_transfer(TransferKind::Backup, "older", |t| {
+                t.phase = TransferPhase::Archiving
+            });
+        }
+
+        let [older, newer] = ["older", "standing"].map(|id| rows.copy(id).clone());
+        rows.change(|tx| supersede(tx, older, &newer));
+        assert_eq!(rows.describe_copy("older"), expected, "{keys:?} {is_complete} {is_read}");
+    }
+}
+
+#[test]
+fn a_failed_transfer_deletes_only_a_temporary_copy() {
+    for (kind, role, phase, expected) in [
+        (TransferKind::Move, Temporary, TransferPhase::Copying, "deleted"),
+        (TransferKind::Move, Standing, TransferPhase::Copying, "standing"),
+        (TransferKind::Move, Standing, TransferPhase::Installing, "forgotten"),
+        (TransferKind::Copy, Standing, TransferPhase::Copying, "standing"),
+    ] {
+        let mut rows = VolumeRows::new();
+        rows.put_copy("own", role, &["data"], None);
+        let transfer = rows.put_transfer(kind, "own", |transfer| {
+            transfer.phase = phase;
+            transfer.reason = Some("broken".to_owned());
+        });
+
+        rows.change(|tx| abandon(tx, &transfer));
+        assert_eq!(rows.describe_copy("own"), expected, "{role} {phase}");
+        let has_error = rows.state.copies().any(|copy| copy.error.is_some());
+        assert_eq!(has_error, kind == TransferKind::Copy);
+    }
+}
+
+#[test]
+fn replaced_data_never_expires_if_it_may_have_the_last_writes() {
+    for (kind, has_lost_source, expected, reason) in [
+        (TransferKind::Restore, false, "previous for 7 days", None),
+        (TransferKind::Restore, true, "diverged", Some("a was down during a restore")),
+        (TransferKind::Failover, false, "diverged", None),
+    ] {
+        let mut rows = VolumeRows::new();
+        let transfer = rows.put_transfer(kind, "new", |own| own.has_lost_source = has_lost_source);
+        let record = VolumeRecord::new(&volume("data").name, SOURCE, &name("shop"), false);
+
+        rows.change(|tx| keep_previous(tx, &transfer, &name("a"), &[(volume("data"), record)]));
+        assert_eq!(rows.describe_copy(&transfer.id), expected);
+        assert_eq!(rows.copy(&transfer.id).reason.as_deref(), reason);
+    }
+}
