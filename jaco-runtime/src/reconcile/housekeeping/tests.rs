@@ -2,9 +2,9 @@ use tokio::sync::watch;
 
 use super::*;
 use crate::{
-    container::{ContainerRuntime as _, EngineVersion, NoCredentials},
+    container::{ContainerRuntime as _, EngineVersion, NoCredentials, VolumeRequest},
     reconcile::NetworkReadiness,
-    testing::{FakeRuntime, sample},
+    testing::{FakeRuntime, Op, sample},
 };
 
 fn desired_network() -> NetworkRequest {
@@ -135,4 +135,20 @@ fn addresses_that_are_not_its_own_any_more_are_held_by_a_network_that_stays() {
     assert_eq!(needed(&assignment, &[]), NetworkNeed::Yes);
     assignment.networks.clear();
     assert_eq!(needed(&assignment, &[]), NetworkNeed::No);
+}
+
+#[tokio::test]
+async fn a_volume_that_somebody_else_has_just_removed_is_gone() {
+    let mut assignment = sample::assignment([]);
+    assignment.remove_volumes.insert("data".to_owned());
+    let labels = spec::cluster_labels(assignment.cluster);
+    let fake = FakeRuntime::new();
+    let request = VolumeRequest { name: "data".to_owned(), labels, ..VolumeRequest::default() };
+    fake.create_volume(&request).await.unwrap();
+    fake.fail_next(Op::RemoveVolume, RuntimeError::NotFound { message: String::new() });
+
+    let engine =
+        SharedEngine::new(Arc::new(fake), Arc::new(NoCredentials), watch::channel(None).1, None);
+    let removals = engine.remove_volumes_to_go(&assignment).await.unwrap();
+    assert_eq!(removals.gone, assignment.remove_volumes);
 }

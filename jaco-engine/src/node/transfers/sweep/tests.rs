@@ -1,11 +1,13 @@
 use std::time::SystemTime;
 
+use jaco_api::model::TransferKind;
 use tempfile::TempDir;
 
 use super::*;
 use crate::{
-    command::{Outcome, RemoveCopy},
-    testing::world::{World, name},
+    command::{DeleteDeployment, Outcome, RecordVolumes, RemoveCopy, StartTransfer},
+    node::transfers::test_rows,
+    testing::world::{World, name, stateful},
 };
 
 const VOLUME: &str = "jaco_shop_data";
@@ -137,4 +139,49 @@ fn with_older_members_a_restored_cluster_keeps_the_directories_from_before_for_a
     assert_eq!((older.exists(), newer.exists()), (true, false));
     store.sweep_at(restored_at.after(RESTORE_GRACE));
     assert!(!older.exists());
+}
+
+#[test]
+fn a_found_copy_that_was_never_completed_has_no_time() {
+    let store = Store::current();
+    store.add_directory("interrupted", true);
+    assert_eq!(store.sweep()[0].taken_at, None);
+}
+
+/// Runs `shop/db` on the node `a`.
+fn run_database() -> Store {
+    let mut store = Store::current();
+    store.world.deploy("shop", &[("db", stateful(1, VOLUME), "v1")]);
+    store.world.settle(&[]);
+
+    let node = store.world.node_id("a");
+    let confirmed = [(VOLUME.to_owned(), false)].into();
+    let records = RecordVolumes { node, found: Vec::new(), confirmed, is_inventory: false };
+    store.world.command(Command::RecordVolumes(records));
+    store
+}
+
+#[test]
+fn found_data_is_not_taken_for_another_volume() {
+    assert_eq!(guess_volume(run_database().world.state(), "pgdata").id, "unknown/pgdata");
+}
+
+#[test]
+fn the_directory_for_data_that_is_being_set_aside_is_left_alone() {
+    let mut moving = run_database();
+    let transfer = test_rows::row(TransferKind::Move);
+    let previous = moving.add_directory(&transfer.id, false);
+    let start = Command::StartTransfer(Box::new(StartTransfer(transfer)));
+    assert_eq!(moving.world.command(start), Outcome::Done);
+    moving.sweep();
+    assert!(previous.exists());
+
+    let mut deleting = run_database();
+    let deletion = DeleteDeployment { deployment: name("shop"), volumes: true };
+    deleting.world.command(Command::DeleteDeployment(deletion));
+    deleting.world.settle(&[]);
+    let record = deleting.world.state().volume_records().next().unwrap();
+    let trash = deleting.add_directory(record.disposal.trash.as_ref().unwrap(), false);
+    deleting.sweep();
+    assert!(trash.exists());
 }

@@ -262,3 +262,6 @@ impl SharedEngine {
         Ok(false)
     }
 }
+
+#[cfg(test)]
+mod tests;

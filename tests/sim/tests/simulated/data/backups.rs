@@ -285,3 +285,22 @@ async fn a_volume_that_is_imported_or_cloned_before_the_apply_is_mounted_whateve
         assert_eq!(shop.read(&format!("{deployment}/data")), content);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_warning_about_a_lost_file_says_whether_a_backup_has_lost_data() {
+    let rows = String::from_iter((0..9_000_u64).map(|row| row.pow(3).to_string()));
+    for (later, effect) in [(&*rows, "no backup has lost data"), ("", "1 older backup is damaged")]
+    {
+        let shop = Shop::with(&database(&["data"]), &json!({})).await;
+        shop.write("shop/data", &rows);
+        let repository = PathBuf::from(shop.back_up("shop/data").await.repository);
+        let list = |path| fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path());
+        let packs = list(repository.join("data")).flat_map(list);
+        fs::remove_file(packs.max_by_key(|pack| pack.metadata().unwrap().len()).unwrap()).unwrap();
+
+        shop.write("shop/data", later);
+        shop.back_up("shop/data").await;
+        let gaps = format!("{:?}", shop.client().protection_gaps().await.unwrap());
+        assert!(gaps.contains(effect), "{gaps}");
+    }
+}

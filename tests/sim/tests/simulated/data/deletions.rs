@@ -5,6 +5,7 @@ use std::sync::Arc;
 use jaco_api::model::{ContainerSpec, Mount, ProblemKind};
 use jaco_client::MoveOptions;
 use jaco_runtime::{
+    RuntimeError,
     container::{ContainerRequest, ContainerRuntime as _, VolumeRequest},
     testing::Op,
 };
@@ -109,4 +110,77 @@ async fn a_retired_volume_that_returns_without_labels_does_not_block_its_node() 
     let back = MoveOptions::new().with_target_node(source.clone());
     shop.finish(shop.volume("shop/data").start_move(&back).await).await;
     assert_eq!((shop.node_of("shop/data"), shop.read("shop/data")), (source, "rows".to_owned()));
+}
+
+/// Lets the engine of `b` refuse its next removals of volumes.
+fn refuse_removals(shop: &Shop, count: usize) {
+    for _ in 0..count {
+        let busy = RuntimeError::Conflict { message: "the volume is in use".to_owned() };
+        shop.site.cluster.host(1).engine().fail_next(Op::RemoveVolume, busy);
+    }
+}
+
+/// Creates a volume on `b` by hand, and returns the path of a file in it.
+async fn create_foreign_volume(shop: &Shop, name: &str) -> PathBuf {
+    let request = VolumeRequest { name: name.to_owned(), ..VolumeRequest::default() };
+    shop.site.cluster.host(1).engine().create_volume(&request).await.unwrap();
+    let file = shop.site.locate_host(1).join(name).join("file");
+    fs::write(&file, "foreign").unwrap();
+    file
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_adopted_volume_goes_to_the_trash_and_its_removal_is_repeated() {
+    let shop = Shop::start().await;
+    create_foreign_volume(&shop, "pgdata").await;
+    let mut compose = database(&["data"]);
+    compose["volumes"]["data"] = json!({"name": "pgdata"});
+    shop.apply(&compose, &json!({})).await;
+    shop.delete(true).await;
+
+    refuse_removals(&shop, 4);
+    shop.volume("shop/data").remove(&Default::default()).await.unwrap();
+    shop.wait_until("the removal", |state| state.volume("pgdata").is_none()).await;
+    assert_eq!(shop.read_copy(&shop.client().trash().await.unwrap()[0]), "foreign");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_leaves_a_namesake_that_the_cluster_has_not_created() {
+    let shop = Shop::with(&pinned(database(&["data"]), "b"), &json!({})).await;
+    shop.delete(false).await;
+    shop.site.cluster.host(1).engine().remove_volume("jaco_shop_data").await.unwrap();
+    let file = create_foreign_volume(&shop, "jaco_shop_data").await;
+
+    shop.delete(true).await;
+    assert!(file.exists());
+    assert_eq!(shop.client().trash().await.unwrap(), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_emptied_volume_that_the_engine_keeps_loses_its_mark() {
+    let shop = Shop::with(&pinned(database(&["data"]), "b"), &json!({})).await;
+    shop.write("shop/data", "rows");
+    let mark = shop.site.locate_host(1).join(".jaco_shop_data.lineage");
+    assert!(mark.exists());
+
+    refuse_removals(&shop, 100);
+    shop.client().delete(&name("shop"), true).await.unwrap();
+    shop.wait_until("the trash", |state| state.copies().any(|own| shop.read_copy(own) == "rows"))
+        .await;
+    assert!(!mark.exists());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_removal_of_a_failed_loader_is_repeated() {
+    let backup = json!({"dump": "echo rows", "load": ["sh", "-c", "sleep 5; false"]});
+    let shop =
+        Shop::with(&pinned(database(&["data"]), "b"), &json!({"data": {"backup": backup}})).await;
+    shop.back_up("shop/data").await;
+    let engine = shop.site.cluster.host(1).engine();
+    let has_scratch = || engine.volume_names().iter().any(|name| name.contains("_load_"));
+
+    shop.volume("shop/data").start_restore(&RestoreOptions::new()).await.unwrap();
+    shop.wait_until("the loader", |_| has_scratch()).await;
+    refuse_removals(&shop, 20);
+    shop.wait_until("its removal", |_| !has_scratch()).await;
 }

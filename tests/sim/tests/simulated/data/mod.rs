@@ -10,6 +10,7 @@ mod exposure;
 mod failover;
 mod groups;
 mod hazards;
+mod installations;
 mod losses;
 mod trash;
 
