@@ -50,10 +50,7 @@ jobs:
           path: target/fuzz/corpus
           key: corpus-${{ github.run_id }}
           restore-keys: corpus-
-      - name: Install the fuzzing toolchain
-        run: |
-          rustup toolchain install nightly --profile minimal --no-self-update
-          cargo install --locked cargo-fuzz
+      - run: cargo install --locked cargo-fuzz
       - run: cargo xtask fuzz
       - if: failure()
         uses: actions/upload-artifact@v5

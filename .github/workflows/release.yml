@@ -32,10 +32,7 @@ jobs:
       - uses: taiki-e/install-action@v2
         with:
           tool: cargo-deny,cargo-semver-checks
-      - name: Install the fuzzing toolchain
-        run: |
-          rustup toolchain install nightly --profile minimal --no-self-update
-          cargo install --locked cargo-fuzz
+      - run: cargo install --locked cargo-fuzz
       - run: cargo xtask setup
       - run: cargo xtask release-check
 

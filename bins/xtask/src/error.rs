@@ -33,10 +33,7 @@ pub(crate) enum TaskError {
     Steps { count: usize, total: usize, names: String },
     #[error("--require-rig is set, but the rig cannot run: {reason}")]
     RigRequired { reason: String },
-    #[error(
-        "cargo-fuzz is not installed: run `cargo install cargo-fuzz` and \
-         `rustup toolchain install nightly`"
-    )]
+    #[error("cargo-fuzz is not installed: run `cargo install --locked cargo-fuzz`")]
     NoFuzzer,
     #[error("the check failed: {what}")]
     Check { what: String },

@@ -14,14 +14,12 @@ use clap::Args;
 
 use crate::{
     error::{Result, TaskError},
-    machine::{cargo_home_has, has, run, target, workspace},
+    machine::{cargo, cargo_home_has, has, run, target, workspace},
     say,
 };
 
 /// The workspace of the programs for libFuzzer.
 const PROGRAMS: &str = "tests/fuzz/libfuzzer";
-/// The toolchain whose compiler can instrument code for coverage.
-const TOOLCHAIN: &str = "nightly";
 
 #[derive(Args)]
 pub(crate) struct Fuzz {
@@ -103,15 +101,11 @@ impl FuzzRun {
 }
 
 /// Returns the command `cargo fuzz <verb>` without a sanitizer. Our code has no unsafe code to check, and
-/// fuzzing is several times as fast without it.
+/// fuzzing is several times as fast without it. A sanitizer would also need a nightly toolchain.
 fn fuzz(verb: &str, arguments: &[&str]) -> Command {
-    let mut command = Command::new("rustup");
-    command.args(["run", TOOLCHAIN, "cargo", "fuzz", verb, "--fuzz-dir", PROGRAMS]);
+    let mut command = cargo(&["fuzz", verb, "--fuzz-dir", PROGRAMS]);
     command.args(["--sanitizer", "none", "--target-dir"]).arg(target().join("fuzz"));
-    command.args(arguments).current_dir(workspace());
-    for name in ["CARGO", "CARGO_TARGET_DIR", "RUSTUP_TOOLCHAIN"] {
-        command.env_remove(name);
-    }
+    command.args(arguments).env_remove("CARGO_TARGET_DIR");
     command
 }
 

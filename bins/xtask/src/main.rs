@@ -64,7 +64,7 @@ enum Command {
     /// Runs tests in a virtual machine: of the mesh in the kernel, and of the installation.
     #[command(subcommand)]
     Vm(vm::Vm),
-    /// Fuzzes all parsers; needs cargo-fuzz and a nightly toolchain.
+    /// Fuzzes all parsers; needs cargo-fuzz.
     Fuzz(fuzz::Fuzz),
     /// Plants bugs in the code that guards data and access, and looks for tests that fail; needs cargo-mutants.
     Mutants(mutants::Mutants),
