@@ -8,6 +8,7 @@ use std::{
 };
 
 use super::{
+    hints::Hint,
     list::Mutant,
     notes::Notes,
     ranking::{estimate_cost, rank_tests},
@@ -24,6 +25,7 @@ const SPARE_TIME: Duration = Duration::from_secs(15);
 pub(super) struct Hunt<'a> {
     pub(super) root: &'a Path,
     pub(super) tests: &'a [Test],
+    pub(super) hints: Vec<Hint<'a>>,
     pub(super) notes: Mutex<Notes>,
     pub(super) jobs: usize,
     /// The CPU time that the tests for one mutant may take.
@@ -33,7 +35,9 @@ pub(super) struct Hunt<'a> {
 impl Hunt<'_> {
     /// Runs each test without a mutant, to learn how long it takes and what it calls.
     pub(super) fn measure_tests(&self) -> Result<()> {
-        let is_new = |test: &&Test| !self.notes().baselines.contains_key(&test.id);
+        // A test that has failed may have been corrected since.
+        let is_settled = |known: &Trial| known.has_passed || known.duration >= BASELINE_LIMIT;
+        let is_new = |test: &&Test| !self.notes().baselines.get(&test.id).is_some_and(is_settled);
         let new: Vec<_> = self.tests.iter().filter(is_new).collect();
         say::step(&format!("Running {} tests without a mutant", new.len()));
 
@@ -42,7 +46,7 @@ impl Hunt<'_> {
             if !trial.has_passed {
                 say::note(&format!("not used, because it fails or is slow: {}", test.id));
             }
-            self.notes().add_baseline(&test.id, &trial)
+            self.notes().add_baseline(&test.id, trial)
         })
     }
 
@@ -52,6 +56,13 @@ impl Hunt<'_> {
     }
 
     fn try_mutant(&self, mutant: &Mutant) -> Result<()> {
+        for Hint { test, .. } in self.hints.iter().filter(|hint| hint.applies_to(mutant)) {
+            let baseline = self.notes().baselines[&test.id].clone();
+            if self.catches(test, &baseline, mutant)? {
+                return self.notes().add_trial(&mutant.name, &test.id, true);
+            }
+        }
+
         let mut left = self.budget;
         let ranked = rank_tests(mutant, self.tests, &self.notes());
         for (test, baseline) in ranked {

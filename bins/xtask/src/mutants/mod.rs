@@ -4,6 +4,7 @@
 //! `cargo mutants` chooses the bugs. It would build the tests once for each, which takes minutes in this
 //! workspace. So they are all compiled into one build, and a variable switches one of them on.
 
+mod hints;
 mod hunt;
 mod list;
 mod notes;
@@ -18,6 +19,7 @@ use std::{collections::BTreeSet, fs, sync::Mutex, thread::available_parallelism}
 use clap::Args;
 
 use self::{
+    hints::read_hints,
     hunt::Hunt,
     list::{Mutant, list_mutants},
     notes::Notes,
@@ -74,6 +76,7 @@ impl Mutants {
         let hunt = Hunt {
             root: &tree.root,
             tests: &tests,
+            hints: read_hints(&mutants, &tests)?,
             notes: Mutex::new(notes),
             jobs: TESTS_PER_CORE * available_parallelism().map_or(1, usize::from),
             budget: self.budget.into(),

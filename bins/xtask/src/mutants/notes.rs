@@ -5,13 +5,22 @@ use std::{
     fs,
     io::Write as _,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
 
 use super::trial::Trial;
 use crate::error::{Result, file_error};
+
+/// One finding.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+enum Note {
+    Unviable { mutant: String },
+    Baseline { test: String, trial: Trial },
+    Caught { mutant: String, test: String },
+    Missed { mutant: String, test: String },
+}
 
 /// The findings. Their file has a line of JSON for each, so a run can be interrupted at any time.
 #[derive(Default)]
@@ -38,64 +47,52 @@ impl Notes {
         let mut notes = Self { path: path.to_owned(), ..Self::default() };
         // An interrupted run may have torn a line. What that line said is found out again.
         for note in text.lines().filter_map(|line| serde_json::from_str(line).ok()) {
-            notes.learn(&note);
+            notes.learn(note);
         }
         Ok(notes)
     }
 
     pub(super) fn add_unviable(&mut self, mutant: &str) -> Result<()> {
-        self.add(&json!({"kind": "unviable", "mutant": mutant}))
+        self.add(Note::Unviable { mutant: mutant.to_owned() })
     }
 
-    pub(super) fn add_baseline(&mut self, test: &str, trial: &Trial) -> Result<()> {
-        self.add(&json!({
-            "kind": "baseline",
-            "test": test,
-            "passed": trial.has_passed,
-            "seconds": trial.duration.as_secs_f64(),
-            "processor_seconds": trial.processor_time.as_secs_f64(),
-            "calls": trial.calls,
-        }))
+    pub(super) fn add_baseline(&mut self, test: &str, trial: Trial) -> Result<()> {
+        self.add(Note::Baseline { test: test.to_owned(), trial })
     }
 
     pub(super) fn add_trial(&mut self, mutant: &str, test: &str, is_caught: bool) -> Result<()> {
-        let kind = if is_caught { "caught" } else { "missed" };
-        self.add(&json!({"kind": kind, "mutant": mutant, "test": test}))
+        let mutant = mutant.to_owned();
+        let test = test.to_owned();
+        if is_caught {
+            self.add(Note::Caught { mutant, test })
+        } else {
+            self.add(Note::Missed { mutant, test })
+        }
     }
 
-    fn add(&mut self, note: &Value) -> Result<()> {
+    fn add(&mut self, note: Note) -> Result<()> {
+        let line = serde_json::to_string(&note).expect("a note has no map") + "\n";
         self.learn(note);
+
         let file = fs::File::options().append(true).open(&self.path);
-        let written = file.and_then(|mut file| file.write_all(format!("{note}\n").as_bytes()));
+        let written = file.and_then(|mut file| file.write_all(line.as_bytes()));
         written.map_err(file_error("write", &self.path))
     }
 
-    fn learn(&mut self, note: &Value) {
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let time = |value: &Value| Duration::from_secs_f64(value.as_f64().unwrap_or_default());
-        let mutant = text(&note["mutant"]);
-        let test = text(&note["test"]);
-
-        match note["kind"].as_str() {
-            Some("unviable") => {
+    fn learn(&mut self, note: Note) {
+        match note {
+            Note::Unviable { mutant } => {
                 self.unviable.insert(mutant);
             }
-            Some("caught") => {
-                self.catchers.insert(mutant, test);
-            }
-            Some("missed") => {
-                self.missed_by.entry(mutant).or_default().insert(test);
-            }
-            Some("baseline") => {
-                let trial = Trial {
-                    has_passed: note["passed"] == true,
-                    duration: time(&note["seconds"]),
-                    processor_time: time(&note["processor_seconds"]),
-                    calls: note["calls"].as_array().into_iter().flatten().map(text).collect(),
-                };
+            Note::Baseline { test, trial } => {
                 self.baselines.insert(test, trial);
             }
-            _ => {}
+            Note::Caught { mutant, test } => {
+                self.catchers.insert(mutant, test);
+            }
+            Note::Missed { mutant, test } => {
+                self.missed_by.entry(mutant).or_default().insert(test);
+            }
         }
     }
 }

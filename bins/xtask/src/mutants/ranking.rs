@@ -16,7 +16,7 @@ const BONUS: f64 = 30.0;
 const MIN_WORD_LENGTH: usize = 5;
 
 pub(super) fn estimate_cost(baseline: &Trial) -> Duration {
-    baseline.processor_time + baseline.duration / WAITING_DISCOUNT
+    baseline.cpu_time + baseline.duration / WAITING_DISCOUNT
 }
 
 /// Lists the untried tests that call the mutant's function, with the most promising one first.

@@ -35,10 +35,12 @@ impl MutatedTree {
         mutants: &'a [Mutant],
         notes: &mut Notes,
     ) -> Result<Vec<&'a Mutant>> {
+        // The sources are read once, so that they can be edited during a run.
+        let sources = read_sources()?;
         loop {
             let is_viable = |mutant: &&Mutant| !notes.unviable.contains(&mutant.name);
             let viable: Vec<_> = mutants.iter().filter(is_viable).collect();
-            let files = self.write_sources(&viable)?;
+            let files = self.write_sources(&sources, &viable)?;
 
             say::note(&format!("Checking whether {} mutants compile", viable.len()));
             let errors = self.list_errors()?;
@@ -83,19 +85,23 @@ impl MutatedTree {
         command
     }
 
-    fn write_sources(&self, mutants: &[&Mutant]) -> Result<BTreeMap<String, SwitchedFile>> {
+    fn write_sources(
+        &self,
+        sources: &BTreeMap<String, Vec<u8>>,
+        mutants: &[&Mutant],
+    ) -> Result<BTreeMap<String, SwitchedFile>> {
         let mut switched = BTreeMap::new();
-        for name in git(&["ls-files", "--cached", "--others", "--exclude-standard"])?.lines() {
-            // A file may have been deleted since the last commit.
-            let Ok(mut content) = fs::read(workspace().join(name)) else { continue };
-
-            let own = Vec::from_iter(mutants.iter().copied().filter(|m| m.file == name));
-            if !own.is_empty() {
-                let file = SwitchedFile::new(&String::from_utf8_lossy(&content), &own);
-                content = file.text.clone().into_bytes();
-                switched.insert(name.to_owned(), file);
+        for (name, content) in sources {
+            let path = self.root.join(name);
+            let own = Vec::from_iter(mutants.iter().copied().filter(|m| m.file == *name));
+            if own.is_empty() {
+                write_if_changed(&path, content)?;
+                continue;
             }
-            write_if_changed(&self.root.join(name), &content)?;
+
+            let file = SwitchedFile::new(&String::from_utf8_lossy(content), &own);
+            write_if_changed(&path, file.text.as_bytes())?;
+            switched.insert(name.clone(), file);
         }
         Ok(switched)
     }
@@ -105,6 +111,14 @@ impl MutatedTree {
         // With any test, the libraries have the features that they have in all tests.
         Ok(compile(check.args(["--test", "volumes"]))?.errors)
     }
+}
+
+/// Reads the files of the workspace, by their relative paths.
+fn read_sources() -> Result<BTreeMap<String, Vec<u8>>> {
+    let names = git(&["ls-files", "--cached", "--others", "--exclude-standard"])?;
+    // A file may have been deleted since the last commit.
+    let read = |name: &str| Some((name.to_owned(), fs::read(workspace().join(name)).ok()?));
+    Ok(names.lines().filter_map(read).collect())
 }
 
 /// The messages of cargo. Warnings are not shown, because mutants cause thousands.

@@ -11,6 +11,7 @@ use std::{
 };
 
 use rustix::process::{Pid, Signal, kill_process_group};
+use serde::{Deserialize, Serialize};
 
 use super::switches::{CALLS_VARIABLE, MUTANT_VARIABLE};
 use crate::error::{Result, TaskError, file_error};
@@ -28,11 +29,11 @@ pub(super) struct Test {
 }
 
 /// The result of one run of a test.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Trial {
     pub(super) has_passed: bool,
     pub(super) duration: Duration,
-    pub(super) processor_time: Duration,
+    pub(super) cpu_time: Duration,
     /// The mutated functions that it has called.
     pub(super) calls: BTreeSet<String>,
 }
@@ -66,14 +67,14 @@ impl Test {
         let failed = |source| TaskError::Start { program: self.id.clone(), source };
         let began = Instant::now();
         let mut child = command.spawn().map_err(failed)?;
-        let processor_time = watch(&child, began + limit);
+        let cpu_time = watch(&child, began + limit);
         // The group may be gone already.
         let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
         let has_passed = child.wait().map_err(failed)?.success();
 
         let calls = fs::read_to_string(&calls).map_err(file_error("read", &calls))?;
         let calls = calls.lines().map(str::to_owned).collect();
-        Ok(Trial { has_passed, duration: began.elapsed(), processor_time, calls })
+        Ok(Trial { has_passed, duration: began.elapsed(), cpu_time, calls })
     }
 }
 
