@@ -58,6 +58,20 @@ jobs:
           name: crashes
           path: target/fuzz/crashes
 
+  mutants:
+    runs-on: ${{ vars.RIG_RUNNER || 'ubuntu-24.04' }}
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/toolchain
+      - uses: taiki-e/install-action@v2
+        with:
+          # The names in tests/surviving-mutants.txt depend on the version.
+          tool: cargo-mutants@27.1.0
+      - run: cargo xtask mutants
+
   soak:
     strategy:
       fail-fast: false
