@@ -56,7 +56,7 @@ impl KnownSecrets {
             .fold(Self::default(), Self::with_replica)
     }
 
-    /// Adds a replica's secrets, including those of a container that is about to be stopped.
+    /// Adds a replica's secrets, also from earlier revisions whose `pre_stop` hooks are still due.
     pub(super) fn with_replica(self, replica: &AssignedReplica) -> Self {
         let specs = replica.spec.iter().chain(replica.retired.values());
         specs.fold(self.with_files(&replica.files), |secrets, spec| secrets.with_spec(spec))

@@ -77,7 +77,7 @@ fn elements(value: &Value) -> &[Value] {
     value.as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
-/// Returns the licences of a crate, and those of the C libraries in its directories, such as jemalloc.
+/// Returns the licences of a crate and of the C libraries in its directories, such as jemalloc.
 fn read_licences_of_crate(directory: &Path) -> Vec<String> {
     let mut licences = read_licences(directory);
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
