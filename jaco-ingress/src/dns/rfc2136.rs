@@ -201,7 +201,9 @@ impl Rfc2136Dns {
         let refused = |cause: Rfc2136Error| DnsError::from_cause(text, cause);
         let (name, zone) = self.find_zone(text, &record.domain)?;
 
-        let data = RData::TXT(TXT::new(vec![record.value.clone()]));
+        let data = TXT::try_from(record.value.clone()).map(RData::TXT).map_err(|error| {
+            refused(Rfc2136Error::Message { server: self.server, reason: error.to_string() })
+        })?;
         let set = RecordSet::from(Record::from_rdata(name.clone(), RECORD_TTL_SECONDS, data));
         let deadline = Instant::now() + self.timeout;
         let (message, must_appear) = match change {

@@ -264,7 +264,7 @@ fn data(content: &str, kind: RecordType) -> Option<RData> {
         (RecordType::A, Ok(address @ IpAddr::V4(_))) => Some(RData::from(address)),
         (RecordType::AAAA, Ok(address @ IpAddr::V6(_))) => Some(RData::from(address)),
         (RecordType::A | RecordType::AAAA, _) => None,
-        (RecordType::TXT, _) => Some(RData::TXT(rdata::TXT::new(vec![content.to_owned()]))),
+        (RecordType::TXT, _) => rdata::TXT::try_from(content.to_owned()).ok().map(RData::TXT),
         (code, _) => {
             Some(RData::Unknown { code, rdata: rdata::NULL::with(content.as_bytes().to_vec()) })
         }

@@ -32,7 +32,7 @@ fn answer(zone: Zone, question: &Message) -> Message {
             Some(RData::NS(NS(Name::from_ascii("ns.example.").unwrap())))
         }
         RecordType::A => Some(RData::A(A::new(127, 0, 0, 1))),
-        RecordType::TXT => Some(RData::TXT(TXT::new(vec![zone.text.to_owned()]))),
+        RecordType::TXT => Some(RData::TXT(TXT::try_from(zone.text.to_owned()).unwrap())),
         _ => None,
     };
 

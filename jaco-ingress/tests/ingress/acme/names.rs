@@ -37,7 +37,7 @@ fn answer(question: &Message, dns: &FakeDns) -> Message {
             RecordType::TXT => dns
                 .lookup(&name)
                 .into_iter()
-                .map(|v| RData::TXT(rdata::TXT::new(vec![v])))
+                .map(|v| RData::TXT(rdata::TXT::try_from(v).unwrap()))
                 .collect(),
             _ => Vec::new(),
         };

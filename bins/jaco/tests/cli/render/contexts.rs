@@ -23,7 +23,11 @@ fn issue_certificates(laptop: &Laptop) -> Arc<rustls::ServerConfig> {
     let uri = "jaco://0f0e0d0c-0b0a-4009-8807-060504030201/node/node-a";
     node.subject_alt_names = vec![SanType::URI(uri.try_into().unwrap())];
     let chain = vec![node.signed_by(&key, &ca).unwrap().der().clone(), ca.der().clone()];
-    let builder = rustls::ServerConfig::builder().with_no_client_auth();
+    let provider = rustls::crypto::aws_lc_rs::default_provider();
+    let builder = rustls::ServerConfig::builder_with_provider(provider.into())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth();
     let mut config =
         builder.with_single_cert(chain, PrivateKeyDer::Pkcs8(key.serialize_der().into())).unwrap();
     config.alpn_protocols = vec![b"h2".to_vec()];

@@ -76,7 +76,10 @@ fn create_certificate(name: &str) -> (TlsAcceptor, CertificateDer<'static>) {
     let mut facts = CertificateParams::new([name.to_owned()]).unwrap();
     facts.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let certificate = facts.self_signed(&key).unwrap().der().clone();
-    let config = rustls::ServerConfig::builder()
+    let provider = rustls::crypto::aws_lc_rs::default_provider();
+    let config = rustls::ServerConfig::builder_with_provider(provider.into())
+        .with_safe_default_protocol_versions()
+        .unwrap()
         .with_no_client_auth()
         .with_single_cert(vec![certificate.clone()], key.into());
     (TlsAcceptor::from(Arc::new(config.unwrap())), certificate)
