@@ -4,6 +4,8 @@
 //! result of a log entry must not. A command names the time of its run, and the state holds the latest time that
 //! was decided.
 
+use std::time::Duration;
+
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
@@ -23,6 +25,8 @@ use crate::state::{StoredRevision, StoredService, Transaction, row::Row};
 
 /// Maximum number of skipped and missed runs of a service to keep.
 const MAX_SKIPPED_RUNS: usize = 10;
+/// The time by which the last run may be dated after the clock. Within it, a schedule just waits.
+pub(crate) const MAX_SCHEDULE_LEAD: Duration = Duration::from_mins(2);
 
 /// Decides a scheduled run that is due.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -263,7 +267,11 @@ pub(super) fn rewind_schedules(
     concerned: impl Fn(&ServiceName) -> bool,
 ) {
     for (_, history) in row.ticks.iter_mut().filter(|(service, _)| concerned(service)) {
-        history.last = history.last.min(at);
+        // No problem has asked the operator to check the clocks, which differ a little anyway.
+        if history.last.since(at) <= MAX_SCHEDULE_LEAD {
+            continue;
+        }
+        history.last = at;
         history.runs.retain(|run| run.tick <= at);
     }
 }

@@ -55,6 +55,7 @@ pub use certificates::{
 pub use cluster::InitCluster;
 pub use codec::{DecodeError, decode, decode_outcome, encode, encode_outcome};
 pub use compat::*;
+pub(crate) use cron::MAX_SCHEDULE_LEAD;
 pub use cron::StartScheduledRun;
 pub use delete::DeleteDeployment;
 pub use delete::{can_remove_left_volumes, has_left_volumes, has_other_user, keep_volumes};

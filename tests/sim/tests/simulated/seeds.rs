@@ -12,8 +12,9 @@ use jaco_sim::{
 const FIRST_SEEDS: RangeInclusive<u64> = 1..=8;
 
 /// These seeds have found bugs: a member that was removed before the leader had reached it, and two data
-/// keys with the same number. In seed 115, a node resumes a service without a quorum.
-const FOUND_SOMETHING: [u64; 4] = [100, 115, 362, 835];
+/// keys with the same number. In seed 115, a node resumes a service without a quorum. In 1031, a restart
+/// follows a small step of the clock, and must not repeat a scheduled run.
+const FOUND_SOMETHING: [u64; 5] = [100, 115, 362, 835, 1031];
 
 /// These seeds have found bugs about data.
 const FOUND_DATA_BUGS: [u64; 18] = [

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use jaco_model::{
     error::ErrorCode,
     model::{
-        Concurrency, CronSchedule, Intent, Mode, NodeId, Observation, ReplicaId, ReplicaState,
-        RunFate, ServiceDefinition, Span, Timestamp,
+        Concurrency, CronSchedule, Deployment, Intent, Mode, NodeId, Observation, ReplicaId,
+        ReplicaState, RunFate, ServiceDefinition, Span, Timestamp,
     },
 };
 use proptest::prelude::*;
@@ -15,7 +15,7 @@ use super::{changed, deployment, refused};
 use crate::{
     command::{
         Action, Command, DeleteDeployment, Outcome, RestartDeployment, RollbackDeployment,
-        ScaleDeployment, SetStopped, StartScheduledRun,
+        ScaleDeployment, SetStopped, StartScheduledRun, cron::rewind_schedules,
     },
     scheduler::cron::due,
     testing::builders::{Scenario, Stack, name, schedule},
@@ -79,6 +79,19 @@ fn a_scheduled_run_is_decided_once_whichever_node_proposes_it() {
     propose_run(&mut s, 3, 0);
     assert_eq!(propose_run(&mut s, 2, 90), Outcome::Done, "the newest was decided");
     assert_eq!(fates(&s), [RunFate::Wanted, RunFate::Wanted]);
+}
+
+#[test]
+fn only_a_run_far_in_the_future_is_forgotten() {
+    let mut s = with(Concurrency::Allow);
+    propose_run(&mut s, 9, 0);
+
+    for (now, last, runs) in [(10, 9, 1), (8, 9, 1), (7, 9, 1), (6, 6, 0)] {
+        let mut row = Deployment::clone(&deployment(&s, "shop"));
+        rewind_schedules(&mut row, minute(now), |_| true);
+        let history = &row.ticks["backup"];
+        assert_eq!((history.last, history.runs.len()), (minute(last), runs), "minute {now}");
+    }
 }
 
 #[test]

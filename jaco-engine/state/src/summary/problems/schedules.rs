@@ -12,9 +12,9 @@ use super::{
     replicas::{ServiceDiagnosis, ServiceFault},
     services::DeploymentCheck,
 };
-use crate::summary::cron::last_failure;
+use crate::{command::MAX_SCHEDULE_LEAD, summary::cron::last_failure};
 
-/// The time by which the last run may be dated after the clock, or a due run may be undecided.
+/// The time for which a due run may be undecided.
 const CLOCK_TOLERANCE: Duration = Duration::from_mins(2);
 /// The time for which a run may keep later ones from starting, if it is longer than the next limit.
 const MAX_BLOCKED_TIME: Duration = Duration::from_hours(1);
@@ -63,7 +63,7 @@ impl DeploymentCheck<'_> {
         let explain = OperatorAction::Explain { name: format!("{deployment}/{name}") };
 
         let lead = self.row.ticks.get(name)?.last.since(self.now);
-        if lead > CLOCK_TOLERANCE {
+        if lead > MAX_SCHEDULE_LEAD {
             let cause = format!(
                 "its last run is dated {} from now, so a clock was ahead or is behind",
                 units::span(lead)
