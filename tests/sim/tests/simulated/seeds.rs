@@ -85,7 +85,8 @@ fn each_commit_is_applied_once_in_the_first_seeds() {
 
 #[test]
 fn harmful_updates_are_undone_in_the_first_seeds() {
-    for seed in 1..=6 {
+    // In seed 1015, the rollout completes although the application has damaged its database.
+    for seed in (1..=6).chain([1015]) {
         let ran = run_one(program(), seed, RunKind::Updates).unwrap();
         assert!(ran.ok, "seed {seed}: {}", ran.output);
     }

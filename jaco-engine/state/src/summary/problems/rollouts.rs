@@ -184,20 +184,37 @@ impl DeploymentCheck<'_> {
         Some(Remedy::new(choose_apply(self.state, &self.row.name, builds), effect))
     }
 
-    /// Advises a rollback for a problem that has begun just after an update. If it concerns
-    /// one `service`, the update must have changed it.
+    /// Advises rollbacks for a problem that has begun just after an update. If it concerns one
+    /// `service`, the update must have changed it, or it must have data that others can damage.
     pub(super) fn blame_update(
         &self,
         service: Option<&ServiceName>,
         since: Timestamp,
-    ) -> Option<Remedy> {
-        let Some(rollout) = &self.recall_update() else { return self.blame_stopped_update(since) };
+    ) -> Vec<Remedy> {
+        let Some(rollout) = &self.recall_update() else {
+            return Vec::from_iter(self.blame_stopped_update(since));
+        };
         let end = rollout.ended_at.unwrap_or(self.now).after(SUSPICION_TIME);
-        let is_changed = |name| self.list_changed(rollout).any(|(changed, _)| changed == name);
-        if !(rollout.started_at..end).contains(&since) || !service.is_none_or(is_changed) {
-            return None;
+        if !(rollout.started_at..end).contains(&since) {
+            return Vec::new();
         }
-        self.suggest_rollback(rollout).or_else(|| self.suggest_data_rollback())
+
+        let is_changed =
+            service.is_none_or(|name| self.list_changed(rollout).any(|(own, _)| own == name));
+        let mut remedies = Vec::new();
+        if is_changed {
+            remedies.extend(self.suggest_rollback(rollout));
+        }
+        if is_changed || service.is_some_and(|name| self.writes_data(name)) {
+            remedies.extend(self.suggest_data_rollback());
+        }
+        remedies
+    }
+
+    fn writes_data(&self, service: &ServiceName) -> bool {
+        let name = &self.row.name;
+        let Some(planned) = self.state.active_service(name, service) else { return false };
+        !self.state.list_written_data(name, service, &planned.schedule).is_empty()
     }
 
     /// Advises to restore a recent safety point after a stop, which has erased the rollout. An

@@ -346,8 +346,9 @@ impl DeploymentCheck<'_> {
             Fault::CrashLoop | Fault::Crashed | Fault::CannotStart | Fault::Unplaced => None,
         };
 
-        let rollback = self.blame_update(Some(service), diagnosis.since);
-        let apply = self.suggest_apply("applies your corrected files");
-        [rollback, retry, apply].into_iter().flatten().collect()
+        let mut remedies = self.blame_update(Some(service), diagnosis.since);
+        remedies.extend(retry);
+        remedies.extend(self.suggest_apply("applies your corrected files"));
+        remedies
     }
 }
