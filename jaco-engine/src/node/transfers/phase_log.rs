@@ -80,6 +80,9 @@ impl PhaseLog {
         let current = match state.transfer(&self.logged.id) {
             Some(row) if row.step == self.logged.step => return,
             Some(row) => row.clone(),
+            None if self.logged.kind == TransferKind::SafetyPoint => {
+                reconstruct_safety_point(&self.logged, state)
+            }
             None => reconstruct_end(&self.logged, state),
         };
         log_change(&self.logged, &current);
@@ -101,6 +104,20 @@ fn reconstruct_end(before: &VolumeTransfer, state: &State) -> VolumeTransfer {
         if copy.error.is_none() {
             ended.phase = TransferPhase::Done;
         }
+    }
+    ended
+}
+
+/// Returns the last row of the transfer for a safety point, which leaves only its copy.
+fn reconstruct_safety_point(before: &VolumeTransfer, state: &State) -> VolumeTransfer {
+    let mut ended = before.clone();
+    if let Some(taken_at) = state.copy(&before.copy).and_then(|copy| copy.taken_at) {
+        ended.phase = TransferPhase::Done;
+        ended.changed_at = taken_at;
+    } else {
+        let failure = state.find_pending_safety_point(before).and_then(|own| own.failure.clone());
+        ended.phase = TransferPhase::Failed;
+        ended.reason = failure.or_else(|| Some("the safety point was given up".to_owned()));
     }
     ended
 }

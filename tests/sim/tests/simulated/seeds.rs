@@ -1,6 +1,6 @@
 //! Runs some seeds, and checks that violated invariants are detected.
 
-use std::{ops::RangeInclusive, path::Path};
+use std::{ops::RangeInclusive, path::Path, process::Command};
 
 use jaco_sim::{
     runner::{RunKind, SeedPlan, run_all, run_one},
@@ -90,6 +90,16 @@ fn harmful_updates_are_undone_in_the_first_seeds() {
         let ran = run_one(program(), seed, RunKind::Updates).unwrap();
         assert!(ran.ok, "seed {seed}: {}", ran.output);
     }
+}
+
+#[test]
+fn a_safety_point_that_was_taken_is_logged_as_a_success() {
+    let arguments = ["--updates", "--seed=1015", "--log=jaco_engine::node::transfers=info"];
+    let output = Command::new(program()).args(arguments).output().unwrap();
+    let log = String::from_utf8_lossy(&output.stdout);
+
+    let mut lines = log.lines().filter(|line| line.contains("safety_point"));
+    assert!(lines.any(|line| line.contains("a transfer has succeeded")), "{log}");
 }
 
 fn program() -> &'static Path {
