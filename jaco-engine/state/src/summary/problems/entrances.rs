@@ -49,10 +49,10 @@ impl DeploymentCheck<'_> {
                 symptom.with_grace(if failing.is_some() { Duration::ZERO } else { cause.grace })
             }
             (_, _, Some(failing)) => {
-                // A service that is down explains the errors of the others in its deployment.
-                let cause = own.or_else(|| services.values().find(|other| other.is_outage()));
-                self.describe_failures(subject, entrance.service, failing)
-                    .with_origin(cause.map(Symptom::root))
+                let errors = self.describe_failures(subject, entrance.service, failing);
+                let cause =
+                    own.or_else(|| self.find_outage_behind(entrance.service, &errors, services));
+                errors.with_origin(cause.map(Symptom::root))
             }
             _ => return None,
         };

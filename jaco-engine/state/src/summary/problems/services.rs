@@ -21,6 +21,9 @@ use crate::{
 
 /// The time by which a service may fail before the outage that has caused it is noticed.
 const DETECTION_DELAY: Duration = Duration::from_secs(10);
+/// The longest time between two failures for which one is presumed to cause the other. Health checks
+/// may take minutes to notice what clients notice at once.
+const MAX_EFFECT_DELAY: Duration = Duration::from_mins(5);
 /// The time for which planned work may leave a service without a healthy replica.
 const OUTAGE_GRACE: Duration = Duration::from_secs(45);
 
@@ -121,9 +124,34 @@ impl DeploymentCheck<'_> {
         // explains the later failures of the others.
         let latest = deepest.problem.since.after(DETECTION_DELAY);
         let earlier_outage = all.values().find(|other| {
-            other.origin.is_some() && other.is_outage() && other.problem.since <= latest
+            other.origin.is_some()
+                && other.problem.since <= latest
+                && self.may_have_caused(other, deepest)
         });
         earlier_outage.unwrap_or(deepest).root()
+    }
+
+    /// Returns the outage of another service that explains why the clients of a service get errors.
+    pub(super) fn find_outage_behind<'a>(
+        &self,
+        service: &ServiceName,
+        errors: &Symptom,
+        all: &'a ServiceSymptoms<'_>,
+    ) -> Option<&'a Symptom> {
+        let dependency = self.find_deepest_dependency(service, all);
+        let declared = all.iter().find(|(name, own)| **name == dependency && own.is_outage());
+        let presumed = || all.values().find(|other| self.may_have_caused(other, errors));
+        declared.map(|(_, symptom)| symptom).or_else(presumed)
+    }
+
+    /// Guesses a cause where the manifest declares no dependency. An effect sends no message, so a
+    /// service that broke last week must not be blamed for today's failures.
+    fn may_have_caused(&self, cause: &Symptom, effect: &Symptom) -> bool {
+        // A symptom is dated by its latest failure, and its record by the first.
+        let [one, other] = [cause, effect].map(|Symptom { problem, .. }| {
+            self.state.monitoring().find_open(&problem.id).unwrap_or(problem).since
+        });
+        cause.is_outage() && one.max(other).since(one.min(other)) <= MAX_EFFECT_DELAY
     }
 
     /// Follows `depends_on` and sidecars for as long as they lead to services that are down.

@@ -11,10 +11,10 @@ use super::{
 };
 use crate::{
     command::{
-        Command, DeleteDeployment, RestartDeployment, ScaleDeployment, SetStopped, UpdateMode,
-        UpdateMonitoring,
+        Command, DeleteDeployment, ProblemChange, RestartDeployment, ScaleDeployment, SetStopped,
+        UpdateMode, UpdateMonitoring,
     },
-    state::StoredTarget,
+    state::{EntranceFailure, FailingEntrance, StoredTarget},
     summary::explain,
     testing::{
         builders::sealed,
@@ -338,6 +338,55 @@ fn a_route_is_an_effect_of_the_outage_of_its_authentication_service() {
     let [problem] = &watch.list()[..] else { panic!("{:?}", watch.list()) };
     assert_eq!(problem.title, "shop/web is unhealthy");
     assert_eq!(problem.effects, ["wiki.example cannot authenticate its clients"]);
+}
+
+#[test]
+fn an_old_outage_explains_failing_requests_only_if_their_service_depends_on_it() {
+    for (seconds_between, is_declared, messages) in
+        [(70, false, 1), (400, false, 2), (400, true, 1)]
+    {
+        let mut watch = Watch::new();
+        let mut web = service(1);
+        if is_declared {
+            web.depends_on.insert(name("worker"), DependencyCondition::Started);
+        }
+        let services = [("web", web, "web"), ("worker", service(1), "worker")];
+        watch.world.deploy_with("wiki", &services, vec![plain_route("wiki.example")]);
+        watch.settle();
+        watch.fail_check("wiki.worker.1");
+        watch.pass(seconds_between);
+
+        let failure = EntranceFailure::Errors { failed: 9, all: 10 };
+        let failing = FailingEntrance { since: watch.world.now(), failure };
+        let change = ProblemChange::SetEntrance("route/wiki.example".to_owned(), Some(failing));
+        watch.world.command(UpdateMonitoring::Track(vec![change]).into());
+        watch.pass(70);
+
+        assert_eq!(watch.list_messages("ops").len(), messages, "{:?}", watch.list());
+    }
+}
+
+#[test]
+fn a_lost_node_explains_only_the_failures_that_follow_it_soon() {
+    for (seconds_between, problems) in [(20, 1), (400, 2)] {
+        let mut watch = Watch::new();
+        let db = || ("db", stateful(1, "data"), "db");
+        watch.world.node_availability("a", Availability::Cordoned, false);
+        watch.world.deploy("wiki", &[db()]);
+        watch.settle();
+        watch.world.node_availability("a", Availability::Active, false);
+        watch.world.node_availability("b", Availability::Cordoned, false);
+        watch.world.deploy("wiki", &[db(), ("web", service(1), "web")]);
+        watch.settle();
+
+        watch.world.node_condition("b", NodeCondition::Down);
+        watch.settle();
+        watch.pass(seconds_between);
+        watch.fail_check("wiki.web.1");
+        watch.pass(70);
+
+        assert_eq!(watch.list_failing().len(), problems, "{:?}", watch.list());
+    }
 }
 
 #[test]
