@@ -105,6 +105,8 @@ pub(super) fn assess_subject(state: &State, subject: &ProblemSubject) -> Subject
             SubjectHealth::Gone
         }
         Subject::DnsRecords if state.edge().settings.dns_name.is_none() => SubjectHealth::Gone,
+        Subject::Volume(id) if !is_volume_used(state, id.as_str()) => SubjectHealth::Gone,
+        Subject::Drill(name) if state.deployment(name).is_none() => SubjectHealth::Gone,
         Subject::Volume(id) => {
             // An overdue backup has only begun.
             let mut backups =
@@ -115,6 +117,11 @@ pub(super) fn assess_subject(state: &State, subject: &ProblemSubject) -> Subject
         }
         _ => SubjectHealth::Healthy,
     }
+}
+
+fn is_volume_used(state: &State, id: &str) -> bool {
+    let mut records = state.volume_records().filter(|record| state.volume_id(record) == id);
+    records.any(|record| state.dependants_of_volume(record).next().is_some())
 }
 
 fn assess_node(state: &State, node: &Node) -> SubjectHealth {

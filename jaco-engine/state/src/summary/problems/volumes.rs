@@ -197,6 +197,7 @@ fn check_failovers(state: &State, now: Timestamp) -> Vec<Symptom> {
         let is_only_trace = transfer.has_succeeded()
             && transfer.has_vanished_source
             && state.copy(&transfer.id).is_none()
+            && transfer.volumes.iter().any(|volume| state.used_volume(&volume.name).is_some())
             && now.since(transfer.changed_at) < VANISHED_REPORT_TIME;
 
         let is_reported = awaits_node || is_only_trace;
