@@ -137,6 +137,9 @@ fn a_private_domain_without_its_certificate_is_served_over_http() {
     };
 
     assert_eq!(find_url("shop.internal", ""), "http://pr-7.shop.internal");
-    assert_eq!(find_url("shop.internal", "previews: {tls: auto}"), "https://pr-7.shop.internal");
+    assert_eq!(find_url("shop.lan", ""), "http://pr-7.shop.lan");
+    assert_eq!(find_url("shop.lan", "previews: {tls: auto}"), "https://pr-7.shop.lan");
+    // No CA is ever asked for this name.
+    assert_eq!(find_url("shop.internal", "previews: {tls: auto}"), "http://pr-7.shop.internal");
     assert_eq!(find_url("shop.example", ""), "https://pr-7.shop.example");
 }

@@ -17,6 +17,14 @@ impl Domain {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+
+    /// Returns true if this is a name of a private network, for which JACO orders no certificate.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn is_private(&self) -> bool {
+        let suffix = self.0.rsplit_once('.').map(|(_, suffix)| suffix);
+        matches!(suffix, None | Some("localhost" | "local" | "internal"))
+    }
 }
 
 impl fmt::Display for Domain {

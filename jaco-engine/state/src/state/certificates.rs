@@ -129,7 +129,5 @@ impl State {
 
 /// Parses a domain for which a CA may issue a certificate. Returns `None` for names of private networks.
 fn parse_public(domain: &str) -> Option<Domain> {
-    let own = ["localhost", "local", "internal"];
-    let last = domain.rsplit_once('.').map(|(_, last)| last)?;
-    if own.contains(&last) { None } else { domain.parse().ok() }
+    domain.parse::<Domain>().ok().filter(|domain| !domain.is_private())
 }

@@ -99,7 +99,7 @@ impl<P> RouteSpec<P> {
     /// Returns the route's URL without a final slash. A route for every domain has the host `*`.
     #[must_use]
     pub fn url(&self) -> String {
-        format_url(self.has_https(), &self.domain, &self.path)
+        format_url(self.has_https(), &self.tls, &self.domain, &self.path)
     }
 }
 

@@ -9,7 +9,7 @@ use super::{
     ForwardAuth, HeaderRules, Hidden, RedirectSpec, RequestRate, RouteProtocol, Stickiness,
     TlsMode, TlsPassthrough, cors::CorsPolicy,
 };
-use crate::model::{Sealed, ServiceName, Span, container::is_default};
+use crate::model::{Domain, Sealed, ServiceName, Span, container::is_default};
 
 /// A route: requests for a domain and path go to a service.
 ///
@@ -80,7 +80,7 @@ impl<P> RouteDefinition<P> {
     /// Returns the route's URL without a final slash. A route for every domain has the host `*`.
     #[must_use]
     pub fn url(&self) -> String {
-        format_url(self.has_https(), &self.domain, &self.path)
+        format_url(self.has_https(), &self.tls, &self.domain, &self.path)
     }
 
     /// Converts the passwords of the route. `convert` gets each user with the password.
@@ -266,8 +266,14 @@ impl<P> Default for RouteSettings<P> {
     }
 }
 
-pub(super) fn format_url(has_https: bool, domain: &str, path: &str) -> String {
-    let scheme = if has_https { "https" } else { "http" };
+/// Returns true if a route asks for a certificate that will never be ordered.
+pub(super) fn needs_import(tls: &TlsMode, domain: &str) -> bool {
+    *tls == TlsMode::Auto && domain.parse().is_ok_and(|domain: Domain| domain.is_private())
+}
+
+pub(super) fn format_url(has_https: bool, tls: &TlsMode, domain: &str, path: &str) -> String {
+    // Plain HTTP works before an import, and redirects afterwards.
+    let scheme = if has_https && !needs_import(tls, domain) { "https" } else { "http" };
     let host = if domain.is_empty() { "*" } else { domain };
     format!("{scheme}://{host}{}", path.trim_end_matches('/'))
 }

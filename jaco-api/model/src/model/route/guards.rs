@@ -1,7 +1,7 @@
 //! Describes the guards of a route for people. Every view uses these words, which are the keys of
 //! jaco.yaml. They name users, but never a password or its hash.
 
-use super::definition::{RouteDefinition, RouteSettings};
+use super::definition::{RouteDefinition, RouteSettings, needs_import};
 
 /// The number of users, addresses or paths that a description names.
 const MAX_NAMES: usize = 5;
@@ -11,13 +11,18 @@ impl<P> RouteDefinition<P> {
     #[must_use]
     #[doc(hidden)]
     pub fn describe_guards(&self) -> String {
-        let guards = self.options.list_guards().join("; ");
-        match (self.has_https(), guards.is_empty()) {
-            (true, true) => "HTTPS only".to_owned(),
-            (true, false) => format!("HTTPS; {guards}"),
-            (false, true) => "none".to_owned(),
-            (false, false) => format!("no HTTPS; {guards}"),
-        }
+        let mut guards = self.options.list_guards();
+        let transport = match (self.has_https(), guards.is_empty()) {
+            _ if needs_import(&self.tls, &self.domain) => {
+                "no HTTPS unless a certificate is imported"
+            }
+            (true, true) => "HTTPS only",
+            (true, false) => "HTTPS",
+            (false, true) => "none",
+            (false, false) => "no HTTPS",
+        };
+        guards.insert(0, transport.to_owned());
+        guards.join("; ")
     }
 }
 

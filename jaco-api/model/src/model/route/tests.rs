@@ -164,3 +164,17 @@ fn guards_are_described_without_passwords() {
         assert_eq!(guarded.describe_guards(), format!("no HTTPS; max_body {shown}"));
     }
 }
+
+#[test]
+fn a_private_name_promises_https_only_with_an_imported_certificate() {
+    for domain in ["shop.localhost", "*.shop.internal", "nas.local", "nas"] {
+        let route: RouteDefinition = RouteDefinition::new(domain, "/", "web".parse().unwrap(), 80);
+        let route = route.with_tls(TlsMode::Auto);
+        assert_eq!(route.url(), format!("http://{domain}"));
+        assert_eq!(route.describe_guards(), "no HTTPS unless a certificate is imported");
+
+        let route = route.with_tls(TlsMode::Imported(domain.to_owned()));
+        assert_eq!(route.url(), format!("https://{domain}"));
+        assert_eq!(route.describe_guards(), "HTTPS only");
+    }
+}
