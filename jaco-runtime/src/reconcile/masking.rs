@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use jaco_model::{
     error::ErrorCode,
-    model::{AssignedFile, AssignedReplica, Assignment, ContainerSpec, Hook, Reason},
+    model::{AssignedFile, AssignedReplica, Assignment, ContainerSpec, Hook, MountSource, Reason},
 };
 
 /// Minimum length of a masked value. Shorter values are parts of ordinary words.
@@ -82,6 +82,11 @@ impl KnownSecrets {
         for command in spec.entrypoint.iter().chain(&spec.command) {
             self.add_unsplit_arguments(command);
         }
+        for mount in &spec.mounts {
+            if let MountSource::Volume { driver_opts, .. } = &mount.source {
+                driver_opts.iter().for_each(|(name, value)| self.add_driver_option(name, value));
+            }
+        }
         spec.post_start.iter().chain(&spec.pre_stop).fold(self, Self::with_hook)
     }
 
@@ -105,6 +110,14 @@ impl KnownSecrets {
         let name = name.to_uppercase();
         if SECRET_NAMES.iter().any(|part| name.contains(part)) {
             self.add(value);
+        }
+    }
+
+    /// Adds an option of a volume. If the mount fails, the engine quotes a part of the list `o`.
+    fn add_driver_option(&mut self, name: &str, value: &str) {
+        self.add_variable(name, value);
+        if name == "o" {
+            value.split(',').filter(|option| option.contains('=')).for_each(|own| self.add(own));
         }
     }
 
@@ -175,6 +188,8 @@ fn mask_url_passwords(line: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use jaco_model::model::Mount;
+
     use super::*;
     use crate::testing::sample;
 
@@ -242,6 +257,19 @@ mod tests {
         let quoted = r#"exec: "redis-server --requirepass hunter2": executable file not found"#;
         let masked = r#"exec: "redis-server •••": executable file not found"#;
         assert_eq!(show(ErrorCode::EngineError, quoted), masked);
+    }
+
+    #[test]
+    fn the_options_of_a_mount_that_fails_are_masked() {
+        let mut mount = Mount::volume("files", "/files");
+        let MountSource::Volume { driver_opts, .. } = &mut mount.source else { unreachable!() };
+        let options = [("device", "//nas/files"), ("o", "ro,pass=ab,nolock"), ("s3-key", "abcdef")];
+        *driver_opts = options.map(|(name, value)| (name.into(), value.into())).into();
+
+        let spec = ContainerSpec { mounts: vec![mount], ..sample::spec("nginx") };
+        let secrets = KnownSecrets::default().with_spec(&spec);
+        let masked = secrets.mask("mount //nas/files, data: pass=ab,nolock: bad key abcdef");
+        assert_eq!(masked, "mount //nas/files, data: •••,nolock: bad key •••");
     }
 
     #[test]
