@@ -103,6 +103,26 @@ async fn a_bundle_describes_a_crash_without_the_secrets_around_it() {
 }
 
 #[tokio::test]
+async fn a_failing_backup_does_not_reveal_its_target() {
+    let host = BundleHost::start().await;
+    host.node.init(&"admin".parse().unwrap()).await.unwrap();
+    let client = host.node.client();
+
+    let blocked = tempfile::Builder::new().prefix(SECRET).tempfile().unwrap();
+    client.set_setting("backup_target", blocked.path().to_str().unwrap()).await.unwrap();
+    client.set_setting("backup_schedule", "* * * * * *").await.unwrap();
+    let began = Instant::now();
+    let name = "a".parse().unwrap();
+    while !format!("{:?}", client.node(&name).await.unwrap()).contains(SECRET) {
+        assert!(began.elapsed() < WAIT_TIMEOUT, "no task has failed");
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+
+    let bundle = host.read_bundle().await.to_string();
+    assert!(bundle.contains("backup_failed") && !bundle.contains(SECRET), "{bundle}");
+}
+
+#[tokio::test]
 async fn a_node_without_a_cluster_gets_a_bundle_that_says_what_is_missing() {
     let bundle = BundleHost::start().await.read_bundle().await;
 

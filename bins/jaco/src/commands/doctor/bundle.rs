@@ -131,10 +131,18 @@ type NodeReadings = Vec<(NodeName, Result<NodeDetail, jaco_client::Error>)>;
 async fn read_nodes(client: &Client) -> Result<NodeReadings, jaco_client::Error> {
     let names = client.nodes().await?.into_iter().map(|summary| summary.node.name);
     let readings = names.map(|name| async move {
-        let detail = client.node(&name).await;
+        let detail = client.node(&name).await.map(drop_task_messages);
         (name, detail)
     });
     Ok(join_all(readings).await)
+}
+
+/// Reduces the errors of the leader's tasks to their codes. A message may quote a URL or a server.
+fn drop_task_messages(mut node: NodeDetail) -> NodeDetail {
+    for error in node.tasks.iter_mut().filter_map(|task| task.error.as_mut()) {
+        error.truncate(error.find(':').unwrap_or_default());
+    }
+    node
 }
 
 async fn read_problems(
@@ -181,6 +189,7 @@ pub(super) async fn write(path: &Path, client: &Client, out: &mut Output) -> Res
         json.lines().try_for_each(|line| out.line(line))?;
     }
 
+    out.flush()?;
     out.say("It has no secrets, but it names your hosts, addresses, domains and images.");
     Ok(())
 }
