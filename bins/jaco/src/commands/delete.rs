@@ -49,6 +49,7 @@ pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result
     // The deletion removes the records of external volumes. The list is only for a notice, so its failure is no error.
     let mut volumes = client.volume_details(false).await.unwrap_or_default();
     volumes.retain(|volume| volume.summary.deployment == args.deployment);
+    let uses_trash = uses_trash(args, client).await;
     let deleted = if args.purge {
         client.purge(&args.deployment).await?
     } else {
@@ -68,7 +69,13 @@ pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result
     let names = deleted.volumes.iter().filter(|name| args.volumes || !adopted.contains(name));
     let names = Vec::from_iter(names.cloned()).join(", ");
     if !names.is_empty() {
-        out.say(&if args.volumes {
+        out.say(&if uses_trash {
+            format!(
+                "Volumes go to the trash for a week: {names}; \
+                 `jaco volume undelete {}` brings them back",
+                args.deployment
+            )
+        } else if args.volumes {
             format!("Volumes are removed: {names}")
         } else {
             format!(
@@ -78,7 +85,7 @@ pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result
         });
     }
     if args.volumes && !names.is_empty() {
-        report_remaining_data(args, &volumes, client, out).await;
+        report_remaining_data(&volumes, out);
     }
     report_remaining_volumes(&volumes, out);
     let created =
@@ -100,21 +107,17 @@ pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result
     }
 }
 
-/// Prints what is left of the volumes that `--volumes` deletes.
-async fn report_remaining_data(
-    args: &DeleteArgs,
-    volumes: &[VolumeDetails],
-    client: &Client,
-    out: &Output,
-) {
-    let name = &args.deployment;
-    if !args.purge && client.trash().await.is_ok() {
-        out.say(&format!(
-            "They stay in the trash for a week, unless they belong to a preview; \
-             `jaco volume undelete {name}` brings them back."
-        ));
+/// Returns whether the volumes will go to the trash. Previews have none, and neither has 0.1.2.
+async fn uses_trash(args: &DeleteArgs, client: &Client) -> bool {
+    if !args.volumes || args.purge || client.trash().await.is_err() {
+        return false;
     }
+    let deploys = client.last_deploys().await.unwrap_or_default();
+    !deploys.iter().any(|own| own.deployment == args.deployment && own.preview_of.is_some())
+}
 
+/// Prints what is left of the volumes that `--volumes` deletes.
+fn report_remaining_data(volumes: &[VolumeDetails], out: &Output) {
     let mut deleted = volumes.to_vec();
     deleted.retain(|volume| volume.origin == VolumeOrigin::Created);
     let backed_up = deleted.iter().filter(|v| v.backup.as_ref().is_some_and(|own| own.count > 0));

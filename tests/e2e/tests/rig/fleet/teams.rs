@@ -236,7 +236,7 @@ pub(crate) fn commands_show_nothing_of_other_teams_and_no_control_characters(
     let user =
         fleet.stack(&named("c-app"), &(many(1, "    volumes: ['data:/data:ro']\n") + data))?;
     root.run(&["apply", &user.manifest(), "--wait=60s"])?;
-    check(&a, &["delete", "a-app", "--volumes"], "now belongs to c-app", "Volumes are removed")?;
+    check(&a, &["delete", "a-app", "--volumes"], "now belongs to c-app", "to the trash")?;
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     Ok(())
 }
