@@ -43,7 +43,7 @@ pub(crate) async fn run(
     out.result(&list.backups, |out| {
         // Scripts rely on the columns of 0.1.2.
         let headers = ["BACKUP", "TIME", "VOLUMES", "KIND", "SIZE", "ADDED", "REPOSITORY", "KEPT"];
-        let columns = headers.len() - usize::from(out.table_width().is_none());
+        let columns = headers.len() - usize::from(!out.shows_new_columns());
         let mut table = Table::new(&headers[..columns]).with_optional(&["REPOSITORY", "ADDED"]);
 
         for backup in &list.backups {
