@@ -17,7 +17,9 @@ use jaco_model::{
 };
 use openraft::{
     ChangeMembers, ReadPolicy,
-    errors::{ClientWriteError, InitializeError, RaftError as OpenraftError},
+    errors::{
+        ClientWriteError, InitializeError, LinearizableReadError, RaftError as OpenraftError,
+    },
 };
 use tokio::{sync::watch, task::JoinHandle, time::Instant};
 use tokio_util::task::AbortOnDropHandle;
@@ -459,6 +461,10 @@ pub(super) async fn leader_read_index(group: &OpenraftHandle) -> Result<u64, Api
     let confirming = group.ensure_linearizable(ReadPolicy::ReadIndex).boxed();
     match tokio::time::timeout(READ_INDEX_TIMEOUT, confirming).await {
         Ok(Ok(read)) => Ok(read.index()),
+        // The library's own message is a dump of the membership.
+        Ok(Err(OpenraftError::APIError(LinearizableReadError::QuorumNotEnough(_)))) => {
+            Err(no_leader("this node cannot confirm that it leads: too few voters respond"))
+        }
         Ok(Err(error)) => {
             Err(no_leader("this node cannot confirm that it leads").with("cause", error))
         }
