@@ -5,12 +5,15 @@
 
 use std::{
     fs,
+    panic::resume_unwind,
     path::{Path, PathBuf},
     process::{Command, Output, Stdio},
+    thread,
     time::Instant,
 };
 
 use clap::Args;
+use jaco_harness::PassedChecks;
 
 use crate::{
     error::{Result, TaskError},
@@ -48,9 +51,23 @@ impl Fuzz {
         // Fuzzes with the versions of dependencies that the workspace uses.
         copy(&workspace().join("Cargo.lock"), &workspace().join(PROGRAMS).join("Cargo.lock"))?;
         run(&mut fuzz("build", &[]))?;
-        let targets = if self.targets.is_empty() { all()? } else { self.targets.clone() };
-        let runs = targets.iter().map(|target| self.one(target)).collect::<Result<Vec<_>>>()?;
+
+        let mut targets = if self.targets.is_empty() { all()? } else { self.targets.clone() };
+        targets.retain(|target| !PassedChecks::inherit().contains(target));
+        let cores = thread::available_parallelism().map_or(1, usize::from);
+        let mut runs = Vec::new();
+        for batch in targets.chunks(cores) {
+            runs.extend(self.run_together(batch)?);
+        }
         summary(&runs)
+    }
+
+    fn run_together(&self, targets: &[String]) -> Result<Vec<FuzzRun>> {
+        thread::scope(|scope| {
+            let started = Vec::from_iter(targets.iter().map(|name| scope.spawn(|| self.one(name))));
+            let ended = started.into_iter().map(|thread| thread.join());
+            ended.map(|run| run.unwrap_or_else(|panic| resume_unwind(panic))).collect()
+        })
     }
 
     fn one(&self, target: &str) -> Result<FuzzRun> {
@@ -77,8 +94,9 @@ impl Fuzz {
             .map_err(|source| TaskError::Start { program: "cargo fuzz".to_owned(), source })?;
         let seconds = started.elapsed().as_secs();
         let run = FuzzRun::of(target, &output, seconds);
-        if let Some(crash) = &run.crash {
-            say::loud(crash);
+        match &run.crash {
+            Some(crash) => say::loud(&format!("{target}: {crash}")),
+            None => PassedChecks::inherit().insert(target)?,
         }
         Ok(run)
     }
