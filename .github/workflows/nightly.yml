@@ -36,6 +36,16 @@ jobs:
           tool: cargo-deny
       - run: cargo deny check advisories
 
+  newest-dependencies:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/toolchain
+      - run: cargo xtask newest-dependencies
+
   fuzzing:
     runs-on: ubuntu-24.04
     timeout-minutes: 240

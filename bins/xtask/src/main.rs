@@ -15,6 +15,7 @@ mod fuzz;
 mod images;
 mod machine;
 mod mutants;
+mod newest_dependencies;
 mod package;
 mod programs;
 mod progress;
@@ -74,6 +75,8 @@ enum Command {
     Dist(dist::Dist),
     /// Packs the published crates as for a release.
     Package(package::Package),
+    /// Checks that the crates compile for a new application, which does not have our lockfile.
+    NewestDependencies,
     /// Runs benchmarks and comparisons with other programs.
     Bench(bench::Bench),
     /// Compares JACO with Docker Compose for the same compose files.
@@ -97,6 +100,7 @@ fn main() -> ExitCode {
         Command::Docs(docs) => docs.run(),
         Command::Dist(dist) => dist.run(),
         Command::Package(package) => package.run(),
+        Command::NewestDependencies => newest_dependencies::check(),
         Command::Bench(bench) => bench.run(),
         Command::Compare(compare) => compare.run(),
     };
