@@ -33,5 +33,5 @@ jobs:
           # The upgrade tests need the commits of earlier releases.
           fetch-depth: 0
       - uses: ./.github/actions/toolchain
-      - run: cargo xtask setup
+      - uses: ./.github/actions/scenario-tools
       - run: cargo xtask test --all

@@ -14,14 +14,17 @@ env:
 
 jobs:
   check:
+    # Together, the steps take longer than a job may.
+    strategy:
+      fail-fast: false
+      matrix:
+        step: [licenses, advisories, semver, crates, simulator, tests, shipped, compose, install, mesh, fuzz]
     # ci.yml explains the runner and the container.
     runs-on: ${{ vars.RIG_RUNNER || 'ubuntu-24.04' }}
     container:
       image: rust:bookworm
       options: --privileged --cgroupns=host --init --volume /tmp
     timeout-minutes: 360
-    env:
-      JACO_REQUIRE_RIG: "true"
     steps:
       - uses: actions/checkout@v5
         with:
@@ -32,9 +35,11 @@ jobs:
       - uses: taiki-e/install-action@v2
         with:
           tool: cargo-deny,cargo-semver-checks
-      - run: cargo install --locked cargo-fuzz
-      - run: cargo xtask setup
-      - run: cargo xtask release-check
+      - if: matrix.step == 'fuzz'
+        run: cargo install --locked cargo-fuzz
+      - if: matrix.step == 'tests' || matrix.step == 'shipped'
+        uses: ./.github/actions/scenario-tools
+      - run: cargo xtask release-check ${{ matrix.step }}
 
   # Each architecture is built natively, and without a cache, so that a release depends only on its commit.
   aarch64:

@@ -45,7 +45,11 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     /// Installs the Debian packages that the tests need, unpacks another container engine, and builds the images.
-    Setup,
+    Setup {
+        /// Also installs the packages that only single scenarios need, such as a browser and firewalls.
+        #[arg(long)]
+        all: bool,
+    },
     /// Builds and caches images of PostgreSQL, Redis, nginx and Python for test hosts.
     Images,
     /// Runs two examples on a real cluster on this machine.
@@ -86,7 +90,7 @@ enum Command {
 
 fn main() -> ExitCode {
     let outcome = match Arguments::parse().command {
-        Command::Setup => set_up(),
+        Command::Setup { all } => set_up(all),
         Command::Images => images::build_and_list(),
         Command::Demo(demo) => demo.run(),
         Command::Test(test) => test.run(),
@@ -114,8 +118,8 @@ fn main() -> ExitCode {
 }
 
 /// Installs, unpacks and builds everything that the tests need besides the programs of the workspace.
-fn set_up() -> error::Result<()> {
-    setup::install_for_tests()?;
+fn set_up(for_all_scenarios: bool) -> error::Result<()> {
+    setup::install_for_tests(for_all_scenarios)?;
     unpacked_engine::unpack_if_missing()?;
     images::build_if_possible();
     Ok(())

@@ -1,49 +1,25 @@
 //! Implements `release-check`, which runs every check that the project has.
 
-use std::process::Command;
+mod step;
 
-use clap::Args;
+use std::collections::BTreeSet;
+
+use clap::{Args, ValueEnum};
 use jaco_harness::PassedChecks;
 
+use self::step::ReleaseStep;
 use crate::{
     error::{Result, TaskError},
     machine::{cargo, cargo_home_has, has, run, target},
     programs::git,
-    released::LATEST_RELEASE,
-    say,
+    say, setup,
     steps::{resume, summarize},
 };
 
-/// The subcommands of cargo that the checks need.
-const TOOLS: &[&str] = &["cargo-deny", "cargo-fuzz", "cargo-semver-checks"];
-
-/// The steps, with their arguments for cargo.
-const STEPS: &[(&str, &str)] = &[
-    ("Licenses and sources", "deny check bans licenses sources"),
-    // This downloads RustSec's database, so it must not keep the licenses from passing offline.
-    ("Advisories", "deny check advisories"),
-    ("Simulator: 1,000 seeds", "run --release -p jaco-sim -- --seeds=1..1001 --keep-going"),
-    (
-        "Simulator: 100 seeds of each kind",
-        "run --release -p jaco-sim -- --all-kinds --seeds=1001..1101 --keep-going",
-    ),
-    ("All tests in their long forms", "xtask test --all --require-rig"),
-    ("All scenarios with the shipped binaries", "xtask test --all --only-rig --shipped"),
-    ("Comparison with Docker Compose", "xtask compare compose"),
-    ("Packages for the VM", "xtask dist"),
-    ("Installation under systemd", "xtask vm install"),
-    ("Mesh in the kernel", "xtask vm mesh"),
-    ("Fuzzing", "xtask fuzz"),
-    ("Published crates", "xtask package"),
-];
-
-/// The crates that `cargo semver-checks` can compare. It does not follow the re-exports of the others, which the step
-/// "Released items" checks.
-const COMPARED_CRATES: &[&str] =
-    &["jaco-backup", "jaco-client", "jaco-ingress", "jaco-net", "jaco-runtime"];
-
 #[derive(Args)]
 pub(crate) struct ReleaseCheck {
+    /// Steps to run; by default all.
+    steps: Vec<ReleaseStep>,
     /// Shows which steps have passed for this commit, and runs nothing.
     #[arg(long)]
     list: bool,
@@ -52,38 +28,37 @@ pub(crate) struct ReleaseCheck {
 impl ReleaseCheck {
     pub(crate) fn run(&self) -> Result<()> {
         let passed = find_passed_checks()?;
+        let all = ReleaseStep::value_variants();
+        let selected = if self.steps.is_empty() { all } else { &self.steps };
         if self.list {
-            for (name, _) in list_steps() {
-                say::data(&format!(
-                    "{:<8}{name}",
-                    if passed.contains(name) { "ok" } else { "to do" }
-                ));
+            for name in selected.iter().map(|step| step.name()) {
+                let state = if passed.contains(&name) { "ok" } else { "to do" };
+                say::data(&format!("{state:<8}{name}"));
             }
             return Ok(());
         }
 
-        require_tools()?;
-        let mut steps = Vec::new();
-        for (name, mut command) in list_steps() {
-            passed.hand_down(name, &mut command);
-            // Only this commit's binaries may count towards its result.
-            command.env_remove("JACO_BIN_DIR").env("JACO_REQUIRE_RIG", "true");
-            command.env("JACO_REQUIRE_TOOLS", "true");
-            steps.push(resume(&passed, name, || run(command.env("JACO_LONG", "1"))));
+        require_tools(selected)?;
+        let mut results = Vec::new();
+        for step in selected {
+            results.push(resume(&passed, &step.name(), || run_commands(*step, &passed)));
         }
-        summarize(&steps, &[])
+
+        let others = all.iter().filter(|step| !selected.contains(step)).map(|step| step.name());
+        summarize(&results, &Vec::from_iter(others.filter(|name| !passed.contains(name))))
     }
 }
 
-fn list_steps() -> Vec<(&'static str, Command)> {
-    let mut semver = cargo(&["semver-checks", "--baseline-rev", LATEST_RELEASE]);
-    semver.args(COMPARED_CRATES.iter().flat_map(|name| ["-p", name]));
-
-    let mut steps = vec![("Semantic versioning", semver)];
-    for (name, arguments) in STEPS {
-        steps.push((name, cargo(&Vec::from_iter(arguments.split(' ')))));
+fn run_commands(step: ReleaseStep, passed: &PassedChecks) -> Result<()> {
+    for arguments in step.list_commands() {
+        let mut command = cargo(&Vec::from_iter(arguments.split(' ')));
+        passed.hand_down(&step.name(), &mut command);
+        // Only this commit's binaries may count towards its result.
+        command.env_remove("JACO_BIN_DIR");
+        command.env("JACO_REQUIRE_RIG", "true").env("JACO_REQUIRE_TOOLS", "true");
+        run(command.env("JACO_LONG", "1"))?;
     }
-    steps
+    Ok(())
 }
 
 /// Returns what has passed for exactly these sources.
@@ -96,12 +71,21 @@ fn find_passed_checks() -> Result<PassedChecks> {
     Ok(PassedChecks::new(target().join("release-check").join(commit)))
 }
 
-fn require_tools() -> Result<()> {
-    let missing = TOOLS.iter().filter(|tool| !has(tool) && !cargo_home_has(tool));
-    let missing: Vec<&str> = missing.copied().collect();
-    if missing.is_empty() {
+/// Fails now instead of hours later if a step lacks a program.
+fn require_tools(steps: &[ReleaseStep]) -> Result<()> {
+    let tools = BTreeSet::from_iter(steps.iter().filter_map(|step| step.cargo_tool()));
+    let missing = tools.into_iter().filter(|tool| !has(tool) && !cargo_home_has(tool));
+    let missing = Vec::from_iter(missing).join(" ");
+
+    let mut remedies = Vec::new();
+    if !missing.is_empty() {
+        remedies.push(format!("run `cargo install --locked {missing}`"));
+    }
+    if steps.iter().any(|step| step.runs_scenarios()) {
+        remedies.extend(setup::advise_on_missing_test_tools());
+    }
+    if remedies.is_empty() {
         return Ok(());
     }
-    let what = format!("tools are missing: run `cargo install --locked {}`", missing.join(" "));
-    Err(TaskError::Check { what })
+    Err(TaskError::Check { what: format!("tools are missing: {}", remedies.join("; ")) })
 }

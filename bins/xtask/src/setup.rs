@@ -38,6 +38,41 @@ const TEST_PROGRAMS: &[(&str, &str)] = &[
 /// The servers that only tests need. Their packages start a service if the machine has systemd.
 const TEST_SERVERS: &[(&str, &str)] =
     &[("named", "bind9"), ("dig", "bind9-dnsutils"), ("docker-registry", "docker-registry")];
+/// The programs without which some scenarios are skipped. They include firewalls, so they are installed only on request.
+const SCENARIO_PROGRAMS: &[(&str, &str)] = &[
+    ("aiosmtpd", "python3-aiosmtpd"),
+    ("age-keygen", "age"),
+    ("chromedriver", "chromium-driver"),
+    ("curl", "curl"),
+    ("firewalld", "firewalld"),
+    ("haproxy", "haproxy"),
+    ("prometheus", "prometheus"),
+    ("sshd", "openssh-server"),
+    ("sudo", "sudo"),
+    ("tinyproxy", "tinyproxy-bin"),
+    ("ufw", "ufw"),
+];
+/// The programs for tests that Debian does not have, with their packages on conda-forge.
+const CONDA_PROGRAMS: &[(&str, &str)] = &[
+    ("gitea", "gitea"),
+    ("minio", "minio-server"),
+    ("sops", "go-sops"),
+    ("traefik", "traefik=3.7"),
+];
+
+/// Says how to get the programs that this machine lacks to run every test.
+pub(crate) fn advise_on_missing_test_tools() -> Vec<String> {
+    let mut advice = Vec::new();
+    let debian = missing_of(&[TEST_PROGRAMS, TEST_SERVERS, SCENARIO_PROGRAMS].concat()).join(" ");
+    if !debian.is_empty() {
+        advice.push(format!("install {debian} from Debian, as `cargo xtask setup --all` does"));
+    }
+    let conda = missing_of(CONDA_PROGRAMS).join(" ");
+    if !conda.is_empty() {
+        advice.push(format!("install {conda} from conda-forge, and add them to PATH"));
+    }
+    advice
+}
 
 /// Returns the packages of the rig whose programs are missing.
 pub(crate) fn missing() -> Vec<&'static str> {
@@ -75,17 +110,21 @@ pub(crate) fn install() -> Result<()> {
 }
 
 /// Installs the missing packages of the rig and those that only tests need. Skips those whose services would start.
-pub(crate) fn install_for_tests() -> Result<()> {
+pub(crate) fn install_for_tests(for_all_scenarios: bool) -> Result<()> {
     install()?;
-    let missing = missing_of(TEST_SERVERS);
+    let mut servers = TEST_SERVERS.to_vec();
+    if for_all_scenarios {
+        servers.extend(SCENARIO_PROGRAMS);
+    }
+    let missing = missing_of(&servers);
     if Path::new("/run/systemd/system").exists() && !missing.is_empty() {
-        let missing = missing.join(" and ");
+        let missing = missing.join(" ");
         say::note(&format!(
-            "setup: skipping {missing}, whose services would start; tests need them"
+            "setup: skipping {missing}, because systemd would start services; tests need them"
         ));
         return install_all(TEST_PROGRAMS);
     }
-    install_all(&[TEST_PROGRAMS, TEST_SERVERS].concat())
+    install_all(&[TEST_PROGRAMS, &servers].concat())
 }
 
 /// Installs the packages of these programs if they are missing.

@@ -1,0 +1,93 @@
+//! Defines the steps of `release-check`.
+
+use clap::ValueEnum;
+
+use crate::released::LATEST_RELEASE;
+
+/// The crates that `cargo semver-checks` can compare. It does not follow the re-exports of the others, which the test
+/// "Released items" checks.
+const COMPARED_CRATES: &str =
+    "-p jaco-backup -p jaco-client -p jaco-ingress -p jaco-net -p jaco-runtime";
+
+/// A part of the check. No step needs another, so each can run on a machine of its own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(super) enum ReleaseStep {
+    /// The licenses and sources of the dependencies
+    Licenses,
+    /// RustSec's advisories; needs access to GitHub
+    Advisories,
+    /// The public API against the latest release
+    Semver,
+    /// The published crates, with the locked and the newest dependencies
+    Crates,
+    /// 1,000 seeds of faults, and 100 of each kind of simulation
+    Simulator,
+    /// All tests and scenarios in their long forms
+    Tests,
+    /// All scenarios with the shipped binaries
+    Shipped,
+    /// The comparison with Docker Compose
+    Compose,
+    /// The packages under systemd, in a virtual machine
+    Install,
+    /// The kernel's WireGuard, in a virtual machine
+    Mesh,
+    /// Three minutes for each fuzz target
+    Fuzz,
+}
+
+impl ReleaseStep {
+    pub(super) fn name(self) -> String {
+        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+
+    /// Returns the arguments of each call of cargo, separated by spaces.
+    pub(super) fn list_commands(self) -> Vec<String> {
+        let commands: &[&str] = match self {
+            Self::Licenses => &["deny check bans licenses sources"],
+            Self::Advisories => &["deny check advisories"],
+            Self::Semver => {
+                &[&format!("semver-checks --baseline-rev {LATEST_RELEASE} {COMPARED_CRATES}")]
+            }
+            Self::Crates => &["xtask package", "xtask newest-dependencies"],
+            Self::Simulator => &[
+                "run --release -p jaco-sim -- --seeds=1..1001 --keep-going",
+                "run --release -p jaco-sim -- --all-kinds --seeds=1001..1101 --keep-going",
+            ],
+            Self::Tests => &["xtask test --all"],
+            Self::Shipped => &["xtask test --all --only-rig --shipped"],
+            Self::Compose => &["xtask compare compose"],
+            Self::Install => &["xtask dist", "xtask vm install"],
+            Self::Mesh => &["xtask vm mesh"],
+            Self::Fuzz => &["xtask fuzz"],
+        };
+        commands.iter().map(ToString::to_string).collect()
+    }
+
+    /// Returns the subcommand of cargo that must be installed, if there is one.
+    pub(super) fn cargo_tool(self) -> Option<&'static str> {
+        match self {
+            Self::Licenses | Self::Advisories => Some("cargo-deny"),
+            Self::Semver => Some("cargo-semver-checks"),
+            Self::Fuzz => Some("cargo-fuzz"),
+            _ => None,
+        }
+    }
+
+    pub(super) fn runs_scenarios(self) -> bool {
+        matches!(self, Self::Tests | Self::Shipped)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_release_workflow_runs_every_step() {
+        let workflow = include_str!("../../../../.github/workflows/release.yml");
+        let names = Vec::from_iter(ReleaseStep::value_variants().iter().map(|step| step.name()));
+        let matrix = format!("step: [{}]", names.join(", "));
+        assert!(workflow.contains(&matrix), "{matrix}");
+    }
+}
