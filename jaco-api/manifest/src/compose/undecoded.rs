@@ -5,7 +5,7 @@
 use crate::fields::{Schema, Supported, ignored, rejected};
 
 /// The reason why `build` has no effect.
-pub(super) const BUILD: &str = "only `jaco apply --build` builds images";
+pub(super) const BUILD: &str = "images are built only on request, as with `jaco apply --build`";
 /// The reason why `develop` has no effect.
 pub(super) const DEVELOP: &str = "it is for local development";
 /// The reason why `credential_spec` is refused.
