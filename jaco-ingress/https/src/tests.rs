@@ -35,7 +35,7 @@ async fn serve(name: &str, last_year: i32) -> (SocketAddr, CertificateDer<'stati
     facts.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     facts.not_after = date_time_ymd(last_year, 1, 1);
     let certificate = facts.self_signed(&key).unwrap().der().clone();
-    let provider = rustls::crypto::aws_lc_rs::default_provider();
+    let provider = default_provider();
     let tls = rustls::ServerConfig::builder_with_provider(provider.into())
         .with_safe_default_protocol_versions()
         .unwrap()
