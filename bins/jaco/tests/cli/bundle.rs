@@ -7,6 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use jaco_backup::RecoveryKey;
 use jaco_client::{Apply, Client};
 use jaco_engine::{Node, NodeConfig};
 use jaco_runtime::testing::FakeRuntime;
@@ -108,6 +109,8 @@ async fn a_failing_backup_does_not_reveal_its_target() {
     host.node.init(&"admin".parse().unwrap()).await.unwrap();
     let client = host.node.client();
 
+    let key = RecoveryKey::generate().recipient().to_string();
+    client.set_setting("recovery_key", &key).await.unwrap();
     let blocked = tempfile::Builder::new().prefix(SECRET).tempfile().unwrap();
     client.set_setting("backup_target", blocked.path().to_str().unwrap()).await.unwrap();
     client.set_setting("backup_schedule", "* * * * * *").await.unwrap();
