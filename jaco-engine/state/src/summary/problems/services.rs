@@ -22,7 +22,7 @@ use crate::{
 /// The time by which a service may fail before the outage that has caused it is noticed.
 const DETECTION_DELAY: Duration = Duration::from_secs(10);
 /// The longest time between two failures for which one is presumed to cause the other. Health checks
-/// may take minutes to notice what clients notice at once.
+/// may take minutes to notice what clients notice immediately.
 const MAX_EFFECT_DELAY: Duration = Duration::from_mins(5);
 /// The time for which planned work may leave a service without a healthy replica.
 const OUTAGE_GRACE: Duration = Duration::from_secs(45);
