@@ -192,7 +192,8 @@ impl DeploymentCheck<'_> {
         since: Timestamp,
     ) -> Vec<Remedy> {
         let Some(rollout) = &self.recall_update() else {
-            return Vec::from_iter(self.blame_stopped_update(since));
+            // A stop erases the rollout, and an operator who sees an update go wrong may well stop it.
+            return Vec::from_iter(self.suggest_recent_safety_point(since));
         };
         let end = rollout.ended_at.unwrap_or(self.now).after(SUSPICION_TIME);
         if !(rollout.started_at..end).contains(&since) {
@@ -204,9 +205,10 @@ impl DeploymentCheck<'_> {
         let mut remedies = Vec::new();
         if is_changed {
             remedies.extend(self.suggest_rollback(rollout));
-        }
-        if is_changed || service.is_some_and(|name| self.writes_data(name)) {
             remedies.extend(self.suggest_data_rollback());
+        } else if service.is_some_and(|name| self.writes_data(name)) {
+            // The rollout may be a rollback, days after the safety point was taken.
+            remedies.extend(self.suggest_recent_safety_point(since));
         }
         remedies
     }
@@ -217,9 +219,8 @@ impl DeploymentCheck<'_> {
         !self.state.list_written_data(name, service, &planned.schedule).is_empty()
     }
 
-    /// Advises to restore a recent safety point after a stop, which has erased the rollout. An
-    /// operator who sees an update go wrong may well stop it first.
-    fn blame_stopped_update(&self, since: Timestamp) -> Option<Remedy> {
+    /// Advises to restore the safety point if its update was on the day before a problem began.
+    fn suggest_recent_safety_point(&self, since: Timestamp) -> Option<Remedy> {
         let point = self.state.find_safety_point(&self.row.name, None)?;
         let applied = self.state.stored_revision(&self.row.name, point.guarded)?;
         let is_recent = (applied.at..applied.at.after(ROLLBACK_NOTICE)).contains(&since);

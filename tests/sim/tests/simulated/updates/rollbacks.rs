@@ -177,3 +177,29 @@ async fn updates_skip_the_build_of_an_apply_that_was_rolled_back() {
     assert_eq!(shop.update().await.revision, None);
     assert_eq!(shop.image("db").state, ImageUpdateState::Held);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_old_safety_point_is_not_advised_after_a_change_of_another_service() {
+    for change in ["rollback", "scale", "restart"] {
+        let mut shop = Shop::start(json!({})).await;
+        shop.publish(APPLICATION);
+        shop.update().await;
+        shop.skip(DAY * 2).await;
+
+        let (client, web) = (shop.client(), "web".parse().unwrap());
+        match change {
+            "rollback" => client.rollback(&shop.shop, None).await.map(drop),
+            "scale" => client.scale(&shop.shop, &[(web, 4)].into()).await.map(drop),
+            _ => client.restart(&shop.shop, &[web]).await.map(drop),
+        }
+        .unwrap();
+        shop.recover().await;
+
+        fs::write(shop.locate_rows("db").unwrap(), DAMAGE).unwrap();
+        shop.pass(Duration::from_secs(90)).await;
+        let problems = format!("{:#?}", shop.list_problems().await);
+        assert_contains(&problems, "shop/db");
+        assert!(!problems.contains("RollbackWithData"), "{change}: {problems}");
+        assert_eq!(shop.try_rollback(None).await.unwrap().restored, 1, "it could be advised");
+    }
+}
