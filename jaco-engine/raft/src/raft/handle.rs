@@ -463,7 +463,8 @@ pub(super) async fn leader_read_index(group: &OpenraftHandle) -> Result<u64, Api
         Ok(Ok(read)) => Ok(read.index()),
         // The library's own message is a dump of the membership.
         Ok(Err(OpenraftError::APIError(LinearizableReadError::QuorumNotEnough(_)))) => {
-            Err(no_leader("this node cannot confirm that it leads: too few voters respond"))
+            let error = no_leader("this node cannot confirm that it leads");
+            Err(error.with("cause", "too few voters respond"))
         }
         Ok(Err(error)) => {
             Err(no_leader("this node cannot confirm that it leads").with("cause", error))
