@@ -107,7 +107,6 @@ pub use top::{NodeTop, ReplicaTop, Top};
 pub use trust::{InvalidFingerprint, Trust};
 pub use upgrades::Release;
 #[allow(deprecated, reason = "released programs use it")]
-#[doc(hidden)]
 pub use volumes::compat::TransferOptions;
 pub use volumes::{
     CloneOptions, DeploymentRestoreOptions, DumpOptions, EvacuateOptions, ExportOptions,

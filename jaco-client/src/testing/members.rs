@@ -5,6 +5,7 @@ use jaco_api::{
     manifest::typed::mask_traefik_config,
     model,
     pb::*,
+    sync::LockExt as _,
 };
 use tonic::Request;
 
@@ -41,7 +42,8 @@ impl cluster_server::Cluster for FakeCluster {
             let mut response = GetSettingsResponse::default();
             response.settings.clone_from(&t.settings);
             if with_traefik_config {
-                response.traefik_config = t.traefik_config.as_deref().map(mask_traefik_config);
+                let config = self.traefik_config.lock_anyway();
+                response.traefik_config = config.as_deref().map(mask_traefik_config);
             }
             Ok(response)
         })
@@ -51,8 +53,9 @@ impl cluster_server::Cluster for FakeCluster {
         self.answer(&r, format!("set {key}={value}"), |t| {
             let mut response = GetSettingsResponse::default();
             if key == "traefik_config" {
-                t.traefik_config = Some(value).filter(|text| !text.is_empty());
-                let size = t.traefik_config.as_ref().map(|text| format!("({} bytes)", text.len()));
+                let mut config = self.traefik_config.lock_anyway();
+                *config = Some(value).filter(|text| !text.is_empty());
+                let size = config.as_ref().map(|text| format!("({} bytes)", text.len()));
                 t.settings.insert(key, size.unwrap_or_default());
                 // The fake does not parse manifests, so every deployment counts as translated.
                 response.outdated_deployments =

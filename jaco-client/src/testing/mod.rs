@@ -117,8 +117,6 @@ pub struct Tables {
     pub listeners: Vec<pb::Listener>,
     /// Settings.
     pub settings: BTreeMap<String, String>,
-    /// The text of the setting `traefik_config`.
-    pub traefik_config: Option<String>,
     /// The archive of a backup.
     pub backup: Vec<u8>,
     /// Status of scheduled backups.
@@ -160,6 +158,8 @@ pub struct FakeCluster {
     /// Wakes the streams that follow a transfer.
     transfer_changes: watch::Sender<()>,
     monitoring: Arc<Mutex<MonitoringTables>>,
+    /// The text of the setting `traefik_config`. [`Tables`] cannot grow, because users construct it.
+    traefik_config: Arc<Mutex<Option<String>>>,
     version: watch::Sender<u64>,
 }
 
@@ -170,6 +170,7 @@ impl Default for FakeCluster {
             transfers: Arc::default(),
             transfer_changes: watch::Sender::new(()),
             monitoring: Arc::default(),
+            traefik_config: Arc::default(),
             version: watch::Sender::new(1),
         }
     }

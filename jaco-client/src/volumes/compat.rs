@@ -20,7 +20,6 @@ use crate::{Client, Error};
 /// The options of a transfer. A call refuses those that it does not honour with
 /// `validation_failed`.
 #[deprecated(since = "0.1.3", note = "each call of `VolumeHandle` has its own options")]
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TransferOptions {

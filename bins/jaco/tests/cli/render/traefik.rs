@@ -81,6 +81,6 @@ async fn the_setting_is_shown_without_secrets_and_a_change_names_the_deployments
     assert!(!text.contains(SECRET), "{text}");
 
     laptop.check("jaco cluster set traefik_config ''", 0, "Cleared").await;
-    assert_eq!(laptop.fake.read(|tables| tables.traefik_config.clone()), None);
+    assert_eq!(laptop.fake.read(|tables| tables.settings["traefik_config"].clone()), "");
     laptop.check("jaco cluster set cluster_name my cluster", 2, "takes one value").await;
 }
