@@ -112,7 +112,8 @@ async fn uses_trash(args: &DeleteArgs, client: &Client) -> bool {
     if !args.volumes || args.purge || client.trash().await.is_err() {
         return false;
     }
-    let deploys = client.last_deploys().await.unwrap_or_default();
+    // In doubt, the notice must not promise that the data can be brought back.
+    let Ok(deploys) = client.last_deploys().await else { return false };
     !deploys.iter().any(|own| own.deployment == args.deployment && own.preview_of.is_some())
 }
 
