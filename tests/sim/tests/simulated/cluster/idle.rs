@@ -9,6 +9,8 @@ use crate::cluster::support::Sim;
 #[tokio::test(start_paused = true)]
 async fn more_than_an_idle_hour_writes_nothing() {
     let sim = Sim::of(3).await;
+    // The daily check for newer images records its result, at a time of day that differs by cluster.
+    sim.client(0).set_setting("updates", "off").await.unwrap();
     sim.deploy(Deployment::Web, 6).await;
     tokio::time::sleep(Duration::from_secs(30)).await;
     let index = |at: usize| (sim.state(at).index(), sim.host(at).status().unwrap().commit);
