@@ -25,8 +25,8 @@ pub(crate) struct Resource {
 }
 
 pub(crate) const RESOURCES: [Resource; 3] = [
-    // The audit log and the history of usage are bounded, but are not full after two hours.
-    Resource { name: "memory (MiB)", read: |usage| usage.memory_mib, tolerance: 12 },
+    // Raft's log is in memory, and grows until the next snapshot, which takes about an hour.
+    Resource { name: "memory (MiB)", read: |usage| usage.memory_mib, tolerance: 6 },
     Resource { name: "descriptors", read: |usage| usage.descriptors, tolerance: 12 },
     // The log archive grows too, and Raft deletes its log in segments.
     Resource { name: "data directory (MiB)", read: |usage| usage.disk_mib, tolerance: 48 },

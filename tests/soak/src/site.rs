@@ -45,6 +45,8 @@ impl Site {
             }
         }
 
+        // By default, the audit log grows in memory for longer than a run, which would hide a leak.
+        self.first().run("cluster set audit_retention 500")?;
         self.first().run("secret set password </proc/sys/kernel/random/uuid")?;
         self.first().run("apply ledger --wait")?;
         self.query("ledger", "create table writes (id bigint primary key)")?;
