@@ -61,6 +61,9 @@ const MEASURED_ON_MANY: &[Scenario<Fleet>] = scenarios![
     spread::replicas_of_a_lost_host_run_elsewhere,
     zero_downtime::requests_avoid_a_host_that_is_cut_off,
     leadership::writes_go_on_when_the_leader_is_killed,
+    // Their load leaves no processor time for others.
+    data::the_example_stack_is_updated_under_load_without_a_failed_request,
+    data::the_loss_of_the_leader_restarts_no_database,
 ];
 
 const ONE_HOST: &[Scenario<Bench>] = scenarios![
@@ -119,7 +122,6 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     monitoring::an_incident_and_everyday_work_need_only_a_browser,
     monitoring::a_team_hears_of_its_port_and_of_a_lost_quorum,
     monitoring::a_release_that_answers_errors_is_rolled_back,
-    data::the_example_stack_is_updated_under_load_without_a_failed_request,
     data::databases_are_moved_and_copied_under_load,
     data::postgres_fails_over_under_load,
     data::a_harmful_update_is_undone_with_every_row,
@@ -130,7 +132,6 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     data::the_example_with_wal_receivers_loses_no_transaction,
     data::the_shop_fails_over_with_its_cache,
     data::planned_work_loses_no_write,
-    data::the_loss_of_the_leader_restarts_no_database,
     data::a_frozen_daemon_leaves_no_second_writer,
     data::a_host_that_boots_alone_serves_its_site,
     data::guards_moves_and_backups_work_while_versions_are_mixed,
