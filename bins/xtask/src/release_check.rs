@@ -56,7 +56,11 @@ fn run_commands(step: ReleaseStep, passed: &PassedChecks) -> Result<()> {
         // Only this commit's binaries may count towards its result.
         command.env_remove("JACO_BIN_DIR");
         command.env("JACO_REQUIRE_RIG", "true").env("JACO_REQUIRE_TOOLS", "true");
-        run(command.env("JACO_LONG", "1"))?;
+        // The long forms take hours, and their loads and time limits are meant for optimised binaries.
+        if step == ReleaseStep::Shipped {
+            command.env("JACO_LONG", "1");
+        }
+        run(&mut command)?;
     }
     Ok(())
 }

@@ -22,9 +22,9 @@ pub(super) enum ReleaseStep {
     Crates,
     /// 1,000 seeds of faults, and 100 of each kind of simulation
     Simulator,
-    /// All tests and scenarios in their long forms
+    /// All tests and scenarios, with assertions
     Tests,
-    /// All scenarios with the shipped binaries
+    /// All scenarios in their long forms, with the shipped binaries
     Shipped,
     /// The comparison with Docker Compose
     Compose,
@@ -54,7 +54,10 @@ impl ReleaseStep {
                 "run --release -p jaco-sim -- --seeds=1..1001 --keep-going",
                 "run --release -p jaco-sim -- --all-kinds --seeds=1001..1101 --keep-going",
             ],
-            Self::Tests => &["xtask test --all"],
+            Self::Tests => &[
+                "xtask test --all",
+                "test --config=env.JACO_LONG='1' --workspace --test=simulated hundred_nodes",
+            ],
             Self::Shipped => &["xtask test --all --only-rig --shipped"],
             Self::Compose => &["xtask compare compose"],
             Self::Install => &["xtask dist", "xtask vm install"],
