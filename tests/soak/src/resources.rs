@@ -25,7 +25,7 @@ pub(crate) struct Resource {
 }
 
 pub(crate) const RESOURCES: [Resource; 3] = [
-    // Raft's log is in memory, and grows until the next snapshot, which takes about an hour.
+    // Raft's log is in memory, and grows until the next snapshot.
     Resource { name: "memory (MiB)", read: |usage| usage.memory_mib, tolerance: 6 },
     Resource { name: "descriptors", read: |usage| usage.descriptors, tolerance: 12 },
     // The log archive grows too, and Raft deletes its log in segments.
