@@ -61,7 +61,7 @@ const MEASURED_ON_MANY: &[Scenario<Fleet>] = scenarios![
     spread::replicas_of_a_lost_host_run_elsewhere,
     zero_downtime::requests_avoid_a_host_that_is_cut_off,
     leadership::writes_go_on_when_the_leader_is_killed,
-    // Their load leaves no processor time for others.
+    // These saturate the CPU.
     data::the_example_stack_is_updated_under_load_without_a_failed_request,
     data::the_loss_of_the_leader_restarts_no_database,
 ];

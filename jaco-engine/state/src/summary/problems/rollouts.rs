@@ -219,7 +219,7 @@ impl DeploymentCheck<'_> {
         !self.state.list_written_data(name, service, &planned.schedule).is_empty()
     }
 
-    /// Advises to restore the safety point if its update was on the day before a problem began.
+    /// Advises to restore the safety point if a problem began within a day of its update.
     fn suggest_recent_safety_point(&self, since: Timestamp) -> Option<Remedy> {
         let point = self.state.find_safety_point(&self.row.name, None)?;
         let applied = self.state.stored_revision(&self.row.name, point.guarded)?;

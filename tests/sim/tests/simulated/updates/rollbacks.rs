@@ -186,7 +186,8 @@ async fn an_old_safety_point_is_not_advised_after_a_change_of_another_service() 
         shop.update().await;
         shop.skip(DAY * 2).await;
 
-        let (client, web) = (shop.client(), "web".parse().unwrap());
+        let client = shop.client();
+        let web = "web".parse().unwrap();
         match change {
             "rollback" => client.rollback(&shop.shop, None).await.map(drop),
             "scale" => client.scale(&shop.shop, &[(web, 4)].into()).await.map(drop),
