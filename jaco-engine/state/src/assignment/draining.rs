@@ -45,6 +45,21 @@ struct DrainingReplica {
     is_drained: bool,
 }
 
+impl DrainingReplica {
+    /// Returns what the agent gets in place of the `newest` version of the replica.
+    fn assign(&self, newest: Option<&AssignedReplica>) -> AssignedReplica {
+        let mut replica = self.replica.clone();
+        // A wait lets the container run, but keeps it from starting again: the old version knows
+        // nothing of the writer that may have taken over its data by then.
+        replica.waiting_on = vec!["its connections to drain".to_owned()];
+        if let Some(newest) = newest {
+            replica.observed = newest.observed.clone();
+            replica.fenced = newest.fenced;
+        }
+        replica
+    }
+}
+
 impl DrainingReplicas {
     /// Puts all draining replicas back into `next`, including those that `next` is the first to
     /// remove. Returns the latter. `asked` is the index of the last state that wanted the
@@ -71,9 +86,7 @@ impl DrainingReplicas {
         }
         self.0.retain(|_, draining| !draining.is_drained);
         for (id, draining) in &self.0 {
-            let observed = next.replicas.get(id).map(|known| known.observed.clone());
-            let mut replica = draining.replica.clone();
-            replica.observed = observed.unwrap_or(replica.observed);
+            let replica = draining.assign(next.replicas.get(id));
             next.replicas.insert(id.clone(), replica);
             for (name, network) in &draining.networks {
                 next.networks.entry(name.clone()).or_insert_with(|| network.clone());

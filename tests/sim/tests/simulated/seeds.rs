@@ -17,7 +17,7 @@ const FIRST_SEEDS: RangeInclusive<u64> = 1..=8;
 const FOUND_SOMETHING: [u64; 5] = [100, 115, 362, 835, 1031];
 
 /// These seeds have found bugs about data.
-const FOUND_DATA_BUGS: [u64; 18] = [
+const FOUND_DATA_BUGS: [u64; 19] = [
     9,             // a host directory on the wrong node
     36,            // a deleted volume that a deployment with a spare still needed
     51,            // an anonymous volume left behind
@@ -27,6 +27,7 @@ const FOUND_DATA_BUGS: [u64; 18] = [
     327,           // a completed replica that stayed behind its volume
     465,           // a waiting writer that started after a rollback
     633,           // containers that were newer than the restored state
+    828,           // a draining writer that started again beside its successor
     831,           // a writer that restarted beside its successor
     882,           // a volume that was taken while a rollout could return to it
     7170,          // an older anonymous volume instead of the last one

@@ -95,6 +95,30 @@ fn a_replica_with_clients_goes_on_until_it_is_drained() {
 }
 
 #[test]
+fn a_draining_replica_must_not_start_again() {
+    let mut world = world();
+    let present = assignment(&world);
+    delete(&mut world);
+
+    let (delayed, _) = next(&world, &mut DrainingReplicas::default(), &present);
+    assert_eq!(delayed.replicas[&name("shop.web.1")].waiting_on, ["its connections to drain"]);
+}
+
+#[test]
+fn draining_does_not_lift_a_fence() {
+    let mut world = world();
+    let mut draining = DrainingReplicas::default();
+    let present = assignment(&world);
+    delete(&mut world);
+    let (delayed, _) = next(&world, &mut draining, &present);
+
+    let mut fenced = assignment(&world);
+    fenced.replicas.get_mut(&name("shop.web.1")).unwrap().fenced = true;
+    draining.put_back(Some(&delayed), &mut fenced, delayed.index, |_| true);
+    assert!(fenced.replicas[&name("shop.web.1")].fenced);
+}
+
+#[test]
 fn another_generation_waits_for_the_one_before() {
     let world = world();
     let mut draining = DrainingReplicas::default();
