@@ -43,7 +43,8 @@ impl Drop for StartPermit {
 }
 
 impl Worker {
-    /// Returns `None` if the replica must wait for its data, and remembers the reason.
+    /// Returns `None` if the replica must wait for its data, and remembers the reason. Also returns
+    /// `None` if its assignment has changed during this pass.
     pub(super) async fn request_start(
         &mut self,
         replica: &AssignedReplica,
@@ -66,6 +67,12 @@ impl Worker {
             if reason.is_none() {
                 reason = self.claim_data(replica, spec, facts, has_run).await?;
             }
+        }
+
+        // While the engine was answering, a successor that `replica` does not list may have started.
+        // Any later one finds the permit.
+        if self.assignments.has_changed().unwrap_or(false) {
+            return Ok(None);
         }
 
         let now = self.now().at;

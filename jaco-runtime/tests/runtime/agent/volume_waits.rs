@@ -159,6 +159,23 @@ async fn rivals_never_run_together() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_writer_that_is_replaced_while_the_engine_is_slow_does_not_start() {
+    let writer = |id| with_mounts(id, [Mount::volume("data", "/data")]);
+    let engine = FakeRuntime::new();
+    // The first inspection comes between the creation of the container and its start.
+    engine.delay(Op::Inspect, Duration::from_secs(8));
+    let mut node = Node::start(&engine, sample::assignment([writer(DB)]));
+    node.pass(Duration::from_secs(2)).await;
+    assert_eq!((engine.count(Op::Create), engine.count(Op::Start)), (1, 0));
+
+    engine.delay(Op::Inspect, Duration::ZERO);
+    node.change(|a| a.replicas = sample::assignment([writer(WEB)]).replicas);
+    node.pass(Duration::from_secs(60)).await;
+    assert_eq!(list_alive(&engine), [format!("jaco.{WEB}")]);
+    assert_eq!(engine.count(Op::Start), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_writer_waits_for_a_container_that_the_state_does_not_know() {
     let writer = |id| with_mounts(id, [Mount::volume("data", "/data")]);
     let engine = FakeRuntime::new();
