@@ -43,12 +43,7 @@ impl Observer<'_> {
             Probe::Host(command) => run_until_success(|| self.host_shell(command)),
             Probe::State(service) => self.state(service)?,
             Probe::Starts(service) => render_starts(&self.events(0)?, service),
-            Probe::Restarts(service) => {
-                let events = self.events(since)?;
-                let starts = count_starts(&events, service);
-                let repeated = if starts > LOOP_STARTS { "again and again" } else { "no loop" };
-                repeated.to_owned()
-            }
+            Probe::Restarts(service) => self.await_restart_loop(service, since),
             Probe::Inspect { service, template } => match self.containers(service)?.first() {
                 Some(container) => {
                     let id = text(&container["Id"]);
@@ -73,6 +68,19 @@ impl Observer<'_> {
             let all = seen.lines().all(|line| line == state);
             if all && !seen.is_empty() { Ok(()) } else { Err(seen) }
         });
+    }
+
+    /// Waits until a service is in a restart loop, and returns what it has seen. A busy host needs longer for each start.
+    fn await_restart_loop(&self, service: &str, since: u64) -> String {
+        let awaited = until(STATE_TIMEOUT, "a restart loop", || {
+            let events = self.events(since).map_err(|error| error.to_string())?;
+            let starts = count_starts(&events, service);
+            if starts > LOOP_STARTS { Ok(()) } else { Err(format!("{starts} starts")) }
+        });
+        match awaited {
+            Ok(()) => "again and again".to_owned(),
+            Err(error) => mark_failed(&error.to_string()),
+        }
     }
 
     /// Returns a command that runs in a shell on the host.

@@ -76,7 +76,7 @@ pub(super) enum Probe {
     State(String),
     /// `starts SERVICE`: the number of starts since the first step, and the exit codes.
     Starts(String),
-    /// `restarts SERVICE`: tells whether it is in a restart loop.
+    /// `restarts SERVICE`: waits until it is in a restart loop.
     Restarts(String),
     /// `inspect SERVICE TEMPLATE`: settings of its first container.
     Inspect { service: String, template: String },
