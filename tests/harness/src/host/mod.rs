@@ -1,5 +1,6 @@
 //! Simulates a host with a network namespace and its own container engine.
 
+mod cpu_share;
 mod network;
 mod record;
 mod removal;

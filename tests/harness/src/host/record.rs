@@ -38,6 +38,11 @@ impl HostRecord {
         self.namespace()
     }
 
+    /// Returns the name of the control group for a daemon with its own share of the CPU.
+    pub(super) fn service_cgroup(&self) -> String {
+        format!("{}-service", self.namespace())
+    }
+
     pub(super) fn socket(&self) -> PathBuf {
         self.directory.join("docker.sock")
     }

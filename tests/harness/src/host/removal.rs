@@ -27,6 +27,7 @@ pub(crate) fn remove(record: &HostRecord) -> Result<()> {
         let _ = fs::remove_file(file);
     }
     remove_cgroups(&record.cgroup());
+    remove_cgroups(&record.service_cgroup());
     unmount_below(&record.directory);
     if record.namespace_path().exists() {
         outcome = outcome.and(run("ip", &["netns", "del", &record.namespace()]).map(drop));

@@ -70,6 +70,7 @@ pub(crate) fn the_example_stack_is_updated_under_load_without_a_failed_request(
     let (per_second, updates) =
         if is_long_run() { (100, &UPDATES[..]) } else { (20, &UPDATES[..7]) };
     let testbed = Testbed::form(fleet)?;
+    give_daemons_cpu_shares(testbed.fleet)?;
     let project = copy_example(testbed.fleet, "laptop", "orders")?;
     let web = "\n  web:\n    ports: ['80:8000', '18081:8000']\n    networks: [default, front]\n    \
                secrets: [db_password, api_key]\n    deploy: {replicas: 2}\n";
@@ -92,5 +93,15 @@ pub(crate) fn the_example_stack_is_updated_under_load_without_a_failed_request(
         trial.apply(testbed.fleet, *update, &FILES.map(|file| project.path(file)), apply)?;
     }
     trial.finish();
+    Ok(())
+}
+
+/// The long run saturates two slow cores. A daemon that gets no CPU also stalls its userspace mesh.
+fn give_daemons_cpu_shares(fleet: &mut Fleet) -> Outcome {
+    let cluster = fleet.cluster_mut();
+    for n in 0..cluster.nodes().len() {
+        let pid = cluster.node_mut(n).process().ok_or("a daemon is not running")?.pid();
+        cluster.rig().hosts()[n].give_cpu_share(pid)?;
+    }
     Ok(())
 }
