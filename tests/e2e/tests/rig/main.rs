@@ -61,6 +61,7 @@ const MEASURED_ON_MANY: &[Scenario<Fleet>] = scenarios![
     spread::replicas_of_a_lost_host_run_elsewhere,
     zero_downtime::requests_avoid_a_host_that_is_cut_off,
     leadership::writes_go_on_when_the_leader_is_killed,
+    data::the_shop_fails_over_with_its_cache,
     // These saturate the CPU.
     data::the_example_stack_is_updated_under_load_without_a_failed_request,
     data::the_loss_of_the_leader_restarts_no_database,
@@ -130,7 +131,6 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     data::a_full_disk_prevents_an_update,
     data::two_servers_and_a_witness_survive_the_loss_of_any_one,
     data::the_example_with_wal_receivers_loses_no_transaction,
-    data::the_shop_fails_over_with_its_cache,
     data::planned_work_loses_no_write,
     data::a_frozen_daemon_leaves_no_second_writer,
     data::a_host_that_boots_alone_serves_its_site,
