@@ -3,6 +3,7 @@
 use std::{
     net::{SocketAddr, TcpListener, UdpSocket},
     process::Stdio,
+    sync::{Arc, Weak},
     thread,
     time::{Duration, Instant},
 };
@@ -79,8 +80,10 @@ pub(crate) fn names_and_addresses_are_as_under_compose(bench: &mut Bench) -> Out
     bench.cluster()?;
     let gateway = bench.gateway();
     let stack = bench.stack(&named("demo"), &COMPOSE.replace("GATEWAY", &gateway.to_string()))?;
-    let server = UdpSocket::bind(SocketAddr::new(gateway.into(), 53))?;
-    thread::spawn(move || answer_foreign_names(&server));
+    let server = Arc::new(UdpSocket::bind(SocketAddr::new(gateway.into(), 53))?);
+    server.set_read_timeout(Some(Duration::from_millis(200)))?;
+    let borrowed = Arc::downgrade(&server);
+    thread::spawn(move || answer_foreign_names(&borrowed));
     let began = Instant::now();
     bench.cli().run(&["apply", &stack.manifest()])?;
     let app = bench.container("app")?;
@@ -137,11 +140,13 @@ pub(crate) fn names_and_addresses_are_as_under_compose(bench: &mut Bench) -> Out
     the_world_is_found_through_an_open_network(bench)
 }
 
-/// Answers all DNS queries for IPv4 addresses with 192.0.2.7, until the test program ends.
-fn answer_foreign_names(server: &UdpSocket) {
+/// Answers all DNS queries for IPv4 addresses with 192.0.2.7, until the socket's owner drops it.
+/// A later rig may get the same address, and need the port.
+fn answer_foreign_names(server: &Weak<UdpSocket>) {
     const HEADER: usize = 12;
     let mut buffer = [0; 512];
-    while let Ok((length, asker)) = server.recv_from(&mut buffer) {
+    while let Some(server) = server.upgrade() {
+        let Ok((length, asker)) = server.recv_from(&mut buffer) else { continue };
         let Some(question) = buffer.get(HEADER..length) else { continue };
         // The name ends with an empty label, followed by the type and class.
         let Some(end) = question.iter().position(|byte| *byte == 0).map(|at| at + 5) else {
