@@ -9,7 +9,7 @@ impl Host {
     /// Moves a process into a control group of its own, as systemd does with a service.
     ///
     /// The kernel divides a saturated CPU among groups. The containers of each host are one group,
-    /// while the daemons and engines of all hosts are otherwise in that of the test.
+    /// while all daemons and engines share the test's group by default.
     ///
     /// # Errors
     /// The group cannot be created, or the process has ended.
