@@ -86,10 +86,14 @@ pub(crate) fn run(config: Config, path: PathBuf, is_explicit: bool) -> Result<()
         .build()
         .map_err(DaemonError::Runtime)?;
     let reload = Reload { started: config.clone(), path, is_explicit };
-    runtime.block_on(serve(config, logging, reload))
+    runtime.block_on(serve(config, &logging, reload))
 }
 
-async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Result<(), DaemonError> {
+async fn serve(
+    config: Config,
+    logging: &LogLevelHandle,
+    reload: Reload,
+) -> Result<(), DaemonError> {
     let mut signals = Signals::new().map_err(DaemonError::Signals)?;
     // The container engine may be unavailable now. The node reports this and continues when the engine is back.
     let engine = DockerRuntime::lazy(&config.engine_socket).map_err(DaemonError::Engine)?;
@@ -178,7 +182,7 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
                     tracing::info!(signal = name, "stopping");
                     break;
                 }
-                SignalRequest::Reload => reload.run(&logging, has_started),
+                SignalRequest::Reload => reload.run(logging, has_started),
             },
             () = tokio::time::sleep_until(boot_deadline), if !has_started => {
                 systemd::ready("waiting for its cluster");

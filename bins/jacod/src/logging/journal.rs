@@ -3,13 +3,16 @@
 //! `journalctl` shows only the field `MESSAGE`, so that contains the whole line. Each value is also a field of its own, for
 //! searches.
 
-use std::{fmt, io, os::unix::net::UnixDatagram, path::Path};
+use std::{fmt, io, os::unix::net::UnixDatagram, path::Path, sync::Arc};
 
 use rustix::net::{SendFlags, SocketAddrUnix, sendto};
 use tracing::{Event, Level, Subscriber, field::Field};
 use tracing_subscriber::{Layer, field::Visit, layer::Context};
 
-use super::lines::format_fields;
+use super::{
+    lines::format_fields,
+    queue::{Batch, LineQueue},
+};
 
 /// The socket of the journal.
 pub(crate) const SOCKET: &str = "/run/systemd/journal/socket";
@@ -29,17 +32,23 @@ impl Journal {
         Ok(Self { socket: UnixDatagram::unbound()?, address: SocketAddrUnix::new(path)? })
     }
 
-    pub(super) fn send(&self, entry: &[u8]) {
-        // A failure to log cannot be logged.
-        let _ = sendto(&self.socket, entry, SendFlags::empty(), &self.address);
+    /// Blocks for as long as the journal does not read.
+    pub(super) fn send(&self, batch: &Batch) {
+        for entry in batch.lines() {
+            // A failure to log cannot be logged.
+            let _ = sendto(&self.socket, entry, SendFlags::empty(), &self.address);
+        }
     }
 }
 
-impl<S: Subscriber> Layer<S> for Journal {
+/// The layer that queues events as entries of the journal.
+pub(super) struct JournalLayer(pub(super) Arc<LineQueue>);
+
+impl<S: Subscriber> Layer<S> for JournalLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let mut entry = Vec::new();
         encode(event, &mut entry);
-        self.send(&entry);
+        self.0.push(&entry);
     }
 }
 
@@ -105,14 +114,23 @@ mod tests {
     use tracing_subscriber::layer::SubscriberExt as _;
 
     use super::*;
+    use crate::logging::queue::{FlushGuard, LogKind};
+
+    fn log_to(path: &Path, log: impl FnOnce()) -> FlushGuard {
+        let journal = Journal::connect(path).unwrap();
+        let send = move |batch: &Batch| journal.send(batch);
+        let (queue, guard) = LineQueue::start(LogKind::Daemon, send).unwrap();
+        let subscriber = tracing_subscriber::registry().with(JournalLayer(queue));
+        tracing::subscriber::with_default(subscriber, log);
+        guard
+    }
 
     /// Logs to a journal that reads nothing meanwhile. Returns the entries that it has got.
     fn entries_of(log: impl FnOnce()) -> Vec<BTreeMap<String, String>> {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("socket");
         let socket = UnixDatagram::bind(&path).unwrap();
-        let subscriber = tracing_subscriber::registry().with(Journal::connect(&path).unwrap());
-        tracing::subscriber::with_default(subscriber, log);
+        drop(log_to(&path, log));
         socket.set_nonblocking(true).unwrap();
         let mut buffer = vec![0; 1 << 20];
         std::iter::from_fn(|| socket.recv(&mut buffer).ok().map(|n| decode(&buffer[..n]))).collect()
@@ -147,6 +165,21 @@ mod tests {
         assert_eq!(entries[0]["F_PATH"], "/\nPRIORITY=0");
         assert_eq!(entries[0]["PRIORITY"], "5");
         assert_eq!(entries[0]["F_LONG"], "€".repeat(MAX_VALUE_BYTES / 3));
+    }
+
+    #[test]
+    fn a_stalled_journal_blocks_nobody_and_gets_every_line_later() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("socket");
+        let socket = UnixDatagram::bind(&path).unwrap();
+
+        let _guard = log_to(&path, || (0..2000).for_each(|n| tracing::warn!(n, "cannot write")));
+
+        let mut buffer = [0; 1024];
+        for n in 0..2000 {
+            let length = socket.recv(&mut buffer).unwrap();
+            assert_eq!(decode(&buffer[..length])["F_N"], n.to_string());
+        }
     }
 
     #[test]

@@ -132,7 +132,10 @@ mod tests {
     use tracing_subscriber::{Layer, layer::SubscriberExt as _, registry};
 
     use super::{
-        super::access::{AccessLog, Encode},
+        super::{
+            access::{AccessLog, Encode},
+            queue::{LineQueue, LogKind},
+        },
         *,
     };
 
@@ -148,9 +151,11 @@ mod tests {
             } else {
                 (library.boxed(), encode_text)
             };
-            let (own, guard) =
-                AccessLog::start(encode, move |batch| file.write_all(&batch.bytes).unwrap())
-                    .unwrap();
+            let (queue, guard) = LineQueue::start(LogKind::Access, move |batch| {
+                file.write_all(&batch.bytes).unwrap()
+            })
+            .unwrap();
+            let own = AccessLog { queue, encode };
             for layer in [library, own.boxed()] {
                 tracing::subscriber::with_default(registry().with(layer), || {
                     tracing::info!(target: ACCESS_LOG, a = %"x\"", path = "/é\\\n\u{1}", id = None::<&str>, n = 2_u16, "request");

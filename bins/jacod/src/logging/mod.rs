@@ -6,8 +6,12 @@
 mod access;
 mod journal;
 mod lines;
+mod queue;
 
-use std::io::{self, IsTerminal as _, Write as _};
+use std::{
+    io::{self, IsTerminal as _, Write as _},
+    sync::Arc,
+};
 
 use jaco_ingress::proxy::ACCESS_LOG;
 use tracing_subscriber::{
@@ -15,15 +19,18 @@ use tracing_subscriber::{
 };
 
 use self::{
-    access::{AccessLog, AccessLogGuard, Batch},
-    journal::Journal,
+    access::{AccessLog, Encode},
+    journal::{Journal, JournalLayer},
+    queue::{Batch, FlushGuard, LineQueue, LogKind},
 };
 use crate::config::{Config, LogFormat};
 
 /// Changes the log level while the daemon runs.
 pub(crate) struct LogLevelHandle {
     filter: reload::Handle<EnvFilter, Registry>,
-    _access: AccessLogGuard,
+    _access: FlushGuard,
+    /// Dropped last, because the access log reports its losses here.
+    _daemon: FlushGuard,
 }
 
 /// An error that prevents logging.
@@ -31,7 +38,7 @@ pub(crate) struct LogLevelHandle {
 pub(crate) enum LoggingError {
     #[error("cannot connect to the journal (`log_format: journald` in jacod.yaml)")]
     Journal(#[source] io::Error),
-    #[error("cannot start the thread that writes the access log")]
+    #[error("cannot start the thread that writes the log")]
     Thread(#[source] io::Error),
     #[error("logging was started already")]
     AlreadyStarted(#[from] tracing_subscriber::util::TryInitError),
@@ -40,28 +47,21 @@ pub(crate) enum LoggingError {
 impl LogLevelHandle {
     pub(crate) fn start(config: &Config) -> Result<Self, LoggingError> {
         let (filter, handle) = reload::Layer::new(build_filter(config));
-        let stderr = tracing_subscriber::fmt::layer().with_writer(io::stderr);
-        // A failure to log cannot be logged.
-        let print = |batch: &Batch| drop(io::stderr().write_all(&batch.bytes));
-        let (writer, access) = match resolve_format(config.log_format) {
-            LogFormat::Journald => {
-                let connect =
-                    || Journal::connect(journal::SOCKET.as_ref()).map_err(LoggingError::Journal);
-                let journal = connect()?;
-                let send = move |batch: &Batch| batch.lines().for_each(|line| journal.send(line));
-                (connect()?.boxed(), AccessLog::start(journal::encode, send))
+        let format = resolve_format(config.log_format);
+        let (daemon, daemon_guard) = start_queue(LogKind::Daemon, format)?;
+        let (access, access_guard) = start_queue(LogKind::Access, format)?;
+
+        let text = tracing_subscriber::fmt::layer().with_writer(Arc::clone(&daemon));
+        let (writer, encode): (_, Encode) = match format {
+            LogFormat::Journald => (JournalLayer(daemon).boxed(), journal::encode),
+            LogFormat::Text => {
+                (text.with_ansi(io::stderr().is_terminal()).boxed(), lines::encode_text)
             }
-            LogFormat::Text => (
-                stderr.with_ansi(io::stderr().is_terminal()).boxed(),
-                AccessLog::start(lines::encode_text, print),
-            ),
-            LogFormat::Json | LogFormat::Auto => {
-                (stderr.json().boxed(), AccessLog::start(lines::encode_json, print))
-            }
+            LogFormat::Json | LogFormat::Auto => (text.json().boxed(), lines::encode_json),
         };
-        let (access, guard) = access.map_err(LoggingError::Thread)?;
+        let access = AccessLog { queue: access, encode };
         tracing_subscriber::registry().with(filter).with(writer).with(access).try_init()?;
-        Ok(Self { filter: handle, _access: guard })
+        Ok(Self { filter: handle, _access: access_guard, _daemon: daemon_guard })
     }
 
     /// Changes the log level, and turns the access log on or off.
@@ -70,6 +70,21 @@ impl LogLevelHandle {
             tracing::error!(%error, "cannot change the log level");
         }
     }
+}
+
+/// Starts a queue that writes to the journal or to standard error.
+fn start_queue(
+    kind: LogKind,
+    format: LogFormat,
+) -> Result<(Arc<LineQueue>, FlushGuard), LoggingError> {
+    let started = if matches!(format, LogFormat::Journald) {
+        let journal = Journal::connect(journal::SOCKET.as_ref()).map_err(LoggingError::Journal)?;
+        LineQueue::start(kind, move |batch| journal.send(batch))
+    } else {
+        // A failure to log cannot be logged.
+        LineQueue::start(kind, |batch: &Batch| drop(io::stderr().write_all(&batch.bytes)))
+    };
+    started.map_err(LoggingError::Thread)
 }
 
 /// Returns the format that `auto` stands for in this environment.
