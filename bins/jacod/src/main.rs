@@ -6,6 +6,7 @@ mod detect;
 mod export;
 mod ingress;
 mod logging;
+mod notifier;
 mod reload;
 mod sandbox;
 mod socket_store;
@@ -51,7 +52,12 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
+    let code = run(Arguments::parse());
+    notifier::flush();
+    code
+}
+
+fn run(arguments: Arguments) -> ExitCode {
     let (path, is_explicit) = match arguments.config {
         Some(path) => (path, true),
         None => (PathBuf::from(config::DEFAULT_PATH), false),

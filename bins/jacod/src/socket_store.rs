@@ -6,13 +6,8 @@
 
 use std::{
     collections::BTreeSet,
-    env,
-    io::{self, IoSlice},
-    mem::MaybeUninit,
-    os::{
-        fd::{AsFd as _, BorrowedFd, FromRawFd as _, OwnedFd, RawFd},
-        unix::net::UnixDatagram,
-    },
+    env, io,
+    os::fd::{AsFd as _, BorrowedFd, FromRawFd as _, OwnedFd, RawFd},
     process,
     sync::{
         Arc, Mutex,
@@ -23,12 +18,14 @@ use std::{
 
 use jaco_api::sync::LockExt as _;
 use jaco_engine::node::SocketStore;
-use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
 use sd_notify::NotifyState;
 use tokio::{net::UnixStream, time::timeout};
 
-/// The variable with the path of the service manager's socket.
-const NOTIFY_SOCKET: &str = "NOTIFY_SOCKET";
+use crate::{
+    notifier::{self, NOTIFY_SOCKET},
+    systemd,
+};
+
 /// Maximum time for the service manager to close the sockets that were removed from the store.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -95,7 +92,7 @@ impl SocketStore for DescriptorStore {
         }
         // Without the last line, the service manager would close a socket that reports an error.
         let message = format!("FDSTORE=1\nFDNAME={name}\nFDPOLL=0\n");
-        match send_socket(&message, socket) {
+        match notifier::send(&message, Some(socket)) {
             Ok(()) => {
                 stored.names.insert(name.to_owned());
             }
@@ -122,31 +119,13 @@ pub(crate) fn discard_sockets() {
 /// Waits until the service manager has handled all earlier messages.
 async fn wait_for_manager() -> io::Result<()> {
     let (waiting, passed) = UnixStream::pair()?;
-    send_socket("BARRIER=1", passed.as_fd())?;
+    notifier::send("BARRIER=1", Some(passed.as_fd()))?;
     drop(passed);
     // The service manager closes the other end when it reads this message.
     waiting.readable().await
 }
 
-/// Sends a message and a socket to the service manager.
-fn send_socket(message: &str, socket: BorrowedFd<'_>) -> io::Result<()> {
-    let Some(path) = env::var_os(NOTIFY_SOCKET) else { return Ok(()) };
-    let manager = UnixDatagram::unbound()?;
-    manager.connect(path)?;
-    let sockets = [socket];
-    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-    let mut control = SendAncillaryBuffer::new(&mut space);
-    if !control.push(SendAncillaryMessage::ScmRights(&sockets)) {
-        return Err(io::ErrorKind::OutOfMemory.into());
-    }
-    sendmsg(&manager, &[IoSlice::new(message.as_bytes())], &mut control, SendFlags::NOSIGNAL)?;
-    Ok(())
-}
-
 fn remove_socket(name: &str) {
     let name = format!("FDNAME={name}");
-    let message = [NotifyState::Custom("FDSTOREREMOVE=1"), NotifyState::Custom(&name)];
-    if let Err(error) = sd_notify::notify(&message) {
-        tracing::warn!(%error, "cannot notify systemd");
-    }
+    systemd::notify(&[NotifyState::Custom("FDSTOREREMOVE=1"), NotifyState::Custom(&name)]);
 }

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use sd_notify::NotifyState;
 
+use crate::notifier;
+
 /// Time that the service manager must give the daemon to stop, even if its unit has a shorter one. Up to 22 seconds are for
 /// questions to other programs, 122 for a load balancer, 16 for open requests, 70 for the last updates of standing copies, 5 for
 /// messages to other nodes, and 20 for the rest.
@@ -43,8 +45,10 @@ pub(crate) fn reloading() {
     }
 }
 
-fn notify(states: &[NotifyState<'_>]) {
-    if let Err(error) = sd_notify::notify(states) {
+/// Sends the states as one message.
+pub(crate) fn notify(states: &[NotifyState<'_>]) {
+    let text: String = states.iter().map(|state| state.to_string() + "\n").collect();
+    if let Err(error) = notifier::send(&text, None) {
         tracing::warn!(%error, "cannot notify systemd");
     }
 }

@@ -11,7 +11,7 @@ use jaco_engine::{
 };
 use jaco_runtime::DockerRuntime;
 
-use crate::{config, fail, systemd};
+use crate::{config, fail, notifier::NOTIFY_SOCKET, systemd};
 
 /// The time after which a daemon that stands still is killed, unless it must fence sooner.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -22,7 +22,7 @@ const FENCE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Feeds the service manager's watchdog for as long as the node's main loops respond.
 pub(crate) async fn feed(watchdog: Watchdog) {
-    if env::var_os("NOTIFY_SOCKET").is_none() {
+    if env::var_os(NOTIFY_SOCKET).is_none() {
         return;
     }
 
