@@ -31,6 +31,7 @@ mod self_upgrade;
 mod shared_networks;
 mod speed;
 mod stacks;
+mod stalls;
 mod starts;
 mod upkeep;
 
@@ -99,6 +100,8 @@ const ONE_HOST: &[Scenario<Bench>] = scenarios![
     causes::what_does_not_run_says_why,
     changes::changes_are_waited_for_and_explained,
     upkeep::a_host_is_configured_and_leaves_as_the_manual_says,
+    stalls::a_node_works_while_its_log_is_stalled,
+    stalls::a_node_works_while_systemd_is_stalled,
     files::files_and_variables_mean_what_they_mean_to_compose,
     logs::logs_are_limited_if_their_driver_can_do_it,
     corpus::forty_manifests_run,
