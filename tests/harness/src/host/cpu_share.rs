@@ -1,4 +1,4 @@
-//! Gives a daemon the share of the CPU that it would have as a service.
+//! Keeps a daemon responsive while the hosts saturate the CPU that they share.
 
 use std::{fs, path::Path};
 
@@ -6,7 +6,8 @@ use super::Host;
 use crate::{HarnessError, Result};
 
 impl Host {
-    /// Moves a process into a control group of its own, as systemd does with a service.
+    /// Moves a process into a control group of its own, which weighs as much as all containers of
+    /// its host. Under systemd, a service usually weighs as much as one container.
     ///
     /// The kernel divides a saturated CPU among groups. The containers of each host are one group,
     /// while all daemons and engines share the test's group by default.

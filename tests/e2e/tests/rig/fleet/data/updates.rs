@@ -85,6 +85,11 @@ pub(crate) fn the_example_stack_is_updated_under_load_without_a_failed_request(
     // The application refuses to start without its queue or a valid key.
     let checks = "queue = connect_queue()\nqueue.ping()\nassert open('/run/secrets/api_key').read().startswith('key')\n";
     project.files.edit("app/web.py", "queue = connect_queue()\n", checks)?;
+    if is_long_run() {
+        // At times, one replica gets all 300 requests per second. With threads and an access log,
+        // gunicorn falls behind on two busy cores until nginx runs out of connections.
+        project.files.edit("app/Dockerfile", r#""--threads=4", "--access-logfile=-", "#, "")?;
+    }
     let cli = testbed.laptop.with_engine(&testbed.fleet.engine(2));
     project.apply_with(&cli, &["--build", "--wait=240s"])?;
     let mut trial = UpdateTrial::start(testbed.fleet, per_second)?;
