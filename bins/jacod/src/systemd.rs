@@ -8,8 +8,8 @@ use crate::notifier;
 
 /// Time that the service manager must give the daemon to stop, even if its unit has a shorter one. Up to 22 seconds are for
 /// questions to other programs, 122 for a load balancer, 16 for open requests, 70 for the last updates of standing copies, 5 for
-/// messages to other nodes, and 20 for the rest.
-const STOP_TIMEOUT: Duration = Duration::from_secs(260);
+/// messages to other nodes, 15 for the last log lines and notifications, and 20 for the rest.
+const STOP_TIMEOUT: Duration = Duration::from_secs(275);
 
 /// Reports that the daemon is ready.
 pub(crate) fn ready(status: &str) {
