@@ -25,7 +25,9 @@ pub(crate) fn yaml(data: &[u8]) {
 /// Parses dotenv files. Entries must be equal after they are written with quotes and read again.
 pub(crate) fn dotenv(data: &[u8]) {
     let Some(text) = super::text(data) else { return };
-    let lines = text.lines().count() + 1;
+    // A file without line feeds ends its lines with carriage returns.
+    let line_end = if text.contains('\n') { '\n' } else { '\r' };
+    let lines = text.split(line_end).count();
     if let Err((line, message)) = fuzzing::dotenv(text, &variables(), true) {
         assert!((1..=lines).contains(&line) && !message.is_empty());
     }
