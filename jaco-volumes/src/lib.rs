@@ -9,6 +9,7 @@ mod error;
 mod format;
 mod index;
 mod inode;
+mod last_write;
 mod links;
 mod mirror;
 mod names;
@@ -21,6 +22,7 @@ mod worker;
 
 pub use archive::{ArchiveOutline, UnpackOptions, write_tar};
 pub use error::CopyError;
+pub use last_write::find_last_write;
 pub use mirror::{Mirror, MirrorSelection};
 pub use source::{CopyMessage, CopySource, PassKind};
 pub use space::{TreeSize, is_short_of_space, measure, usable_bytes};

@@ -20,6 +20,12 @@ pub trait Clock: Send + Sync + 'static {
         Duration::from_millis(self.now().0)
     }
 
+    /// Returns the modification time that a file gets if a container writes to it now.
+    #[doc(hidden)]
+    fn file_time(&self) -> SystemTime {
+        SystemTime::now()
+    }
+
     /// Waits for this time.
     fn sleep(&self, span: Duration) -> BoxFuture<'static, ()>;
 }
@@ -34,6 +40,11 @@ impl<C: Clock + ?Sized> Clock for Arc<C> {
     fn uptime(&self) -> Duration {
         (**self).uptime()
     }
+
+    fn file_time(&self) -> SystemTime {
+        (**self).file_time()
+    }
+
     fn sleep(&self, span: Duration) -> BoxFuture<'static, ()> {
         (**self).sleep(span)
     }

@@ -6,6 +6,7 @@ mod backups;
 mod budgets;
 mod copies;
 mod known_chunks;
+mod last_write;
 mod properties;
 mod quiet_files;
 

@@ -98,6 +98,8 @@ impl From<VolumeTransfer> for pb::VolumeTransfer {
             holds_clients: v.holds_clients,
             is_final: v.is_final,
             has_vanished_source: v.has_vanished_source,
+            assumed_loss_start: v.assumed_loss.as_ref().map(|period| period.start.0),
+            assumed_loss_end: v.assumed_loss.as_ref().map(|period| period.end.0),
             warnings: v.warnings,
         }
     }
@@ -147,6 +149,10 @@ impl TryFrom<pb::VolumeTransfer> for VolumeTransfer {
             holds_clients: m.holds_clients,
             is_final: m.is_final,
             has_vanished_source: m.has_vanished_source,
+            assumed_loss: m
+                .assumed_loss_start
+                .zip(m.assumed_loss_end)
+                .map(|(start, end)| Timestamp(start)..Timestamp(end)),
             warnings: m.warnings,
         })
     }

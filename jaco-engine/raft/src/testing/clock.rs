@@ -6,7 +6,7 @@ use std::{
         Arc, Mutex, MutexGuard,
         atomic::{AtomicI64, Ordering},
     },
-    time::Duration,
+    time::{Duration, SystemTime},
 };
 
 use futures::future::BoxFuture;
@@ -129,6 +129,14 @@ impl Clock for SimulatedClock {
         let rate = 1_000 + self.drift_permille.load(Ordering::Relaxed);
         self.start.1.elapsed() * u32::try_from(rate).unwrap_or_default() / 1_000
     }
+
+    /// Is decades behind, so that the real times of files lie in the future and cannot affect a
+    /// simulation. A test dates the files that it cares about.
+    fn file_time(&self) -> SystemTime {
+        const LAG: Duration = Duration::from_hours(40 * 365 * 24);
+        self.now().to_system_time() - LAG
+    }
+
     fn sleep(&self, span: Duration) -> BoxFuture<'static, ()> {
         Box::pin(tokio::time::sleep(span))
     }

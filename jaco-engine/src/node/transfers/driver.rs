@@ -182,7 +182,7 @@ impl TransferDriver {
             }
             TransferStep::Retire => {
                 node.retire(transfer).await?;
-                TransferEvent::Retired
+                node.describe_retired_data(transfer).await?
             }
         };
         node.report(transfer, event).await

@@ -21,6 +21,7 @@ mod dumps;
 mod error;
 mod files;
 mod install;
+mod last_write;
 mod marks;
 mod operation;
 mod outages;

@@ -20,12 +20,16 @@ enum PhaseOutcome {
     Advanced,
     Succeeded,
     FailedOver,
+    /// The source of a failover has returned, and has corrected the announced loss.
+    LostMore,
     Failed,
 }
 
 fn judge_change(before: &VolumeTransfer, after: &VolumeTransfer) -> PhaseOutcome {
     if after.phase == TransferPhase::Failed {
         PhaseOutcome::Failed
+    } else if before.has_succeeded() && before.reason != after.reason {
+        PhaseOutcome::LostMore
     } else if before.has_succeeded() || !after.has_succeeded() {
         PhaseOutcome::Advanced
     } else if after.kind == TransferKind::Failover {
@@ -139,6 +143,9 @@ fn log_change(before: &VolumeTransfer, after: &VolumeTransfer) {
         PhaseOutcome::FailedOver => {
             log_transfer!(warn, after, ?took, reason, "services have failed over to their copy");
         }
+        PhaseOutcome::LostMore => {
+            log_transfer!(warn, after, reason, "a failover has lost more than it announced");
+        }
         PhaseOutcome::Failed => {
             log_transfer!(warn, after, previous, ?took, reason, "a transfer has failed");
         }
@@ -208,6 +215,18 @@ mod tests {
             after.phase = to;
             assert_eq!(judge_change(&before, &after), expected, "{kind} from {from} to {to}");
         }
+    }
+
+    #[test]
+    fn a_corrected_loss_is_news() {
+        let mut before = row(Failover);
+        before.phase = Retiring;
+        before.reason = Some("up to 9s of writes".to_owned());
+        let mut after = row(Failover);
+        after.phase = Done;
+        after.reason = Some("up to 40s of writes".to_owned());
+
+        assert_eq!(judge_change(&before, &after), PhaseOutcome::LostMore);
     }
 
     #[test]

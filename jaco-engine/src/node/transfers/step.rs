@@ -134,7 +134,7 @@ pub(super) enum TransferStep {
     AwaitStop,
     /// Turn the copy into volumes, and report `Installed`.
     Install(InstallPlan),
-    /// Set the outdated volumes aside, and report `Retired`.
+    /// Set the outdated volumes aside, and report `Retired` or `Diverged`.
     Retire,
 }
 

@@ -2,12 +2,12 @@
 //!
 //! `docs/design/failover.md` explains why the old and the new writer never overlap.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use jaco_model::model::{
-    CopyConsistency, DeploymentPhase, FailoverPolicy, Feature, Node, NodeCondition, NodeId, Span,
-    StopCause, Timestamp, TransferKind, TransferPhase, VolumeCopy, VolumeRef, VolumeTransfer,
-    WriterStatus,
+    CopyConsistency, DeploymentPhase, FailoverPolicy, Feature, Node, NodeCondition, NodeId,
+    NodeName, Span, StopCause, Timestamp, TransferKind, TransferPhase, VolumeCopy, VolumeRef,
+    VolumeTransfer, WriterStatus,
 };
 
 use super::{lost::FENCE_MARGIN, transfers::refuse_new_target};
@@ -72,16 +72,50 @@ pub(crate) fn measure_loss(
         WriterStatus::Stopped { is_copied: true, .. } => return Span(0),
         WriterStatus::Stopped { at, .. } => at,
         _ if source.condition != NodeCondition::Down => now,
-        _ => {
-            let delay = copy.standby.fence_delay;
-            let fence_time = delay.map_or(FENCE_MARGIN, |delay| allow_for_drift(delay) + KILL_TIME);
-            source.condition_since.after(fence_time)
-        }
+        _ => assume_stop(copy, source),
     };
 
-    // The result is an upper bound, so it is rounded up.
-    let loss = stopped_at.since(copy.taken_at.unwrap_or_default());
-    Span::secs(loss.as_secs() + 1)
+    round_up(&(copy.taken_at.unwrap_or_default()..stopped_at))
+}
+
+/// Returns the length of a loss. It is an upper bound, so it is rounded up.
+fn round_up(loss: &Range<Timestamp>) -> Span {
+    Span::secs(loss.end.since(loss.start).as_secs() + 1)
+}
+
+/// Returns the time by which a node that is down should have stopped the writers of a copy.
+fn assume_stop(copy: &VolumeCopy, source: &Node) -> Timestamp {
+    let delay = copy.standby.fence_delay;
+    let fence_time = delay.map_or(FENCE_MARGIN, |delay| allow_for_drift(delay) + KILL_TIME);
+    source.condition_since.after(fence_time)
+}
+
+/// Returns the period of writes that a failover announces as lost, if its end is only assumed.
+pub(crate) fn find_assumed_loss(
+    state: &State,
+    copy: &VolumeCopy,
+    source: &Node,
+) -> Option<Range<Timestamp>> {
+    match state.writer_status(copy) {
+        WriterStatus::Running | WriterStatus::Stopping(_) => {
+            Some(copy.taken_at?..assume_stop(copy, source))
+        }
+        // Stopped writers need no assumption, and the loss of unattended ones has no announced end.
+        WriterStatus::Stopped { .. } | WriterStatus::Unattended => None,
+    }
+}
+
+/// Describes the loss of a failover again, if its source has written for longer than was assumed.
+pub(crate) fn correct_loss(failover: &VolumeTransfer, last_write: Timestamp) -> Option<String> {
+    let assumed = failover.assumed_loss.as_ref().filter(|assumed| last_write > assumed.end)?;
+    let loss = round_up(&(assumed.start..last_write));
+    let announcement = describe_limited_loss(assumed.start, loss, &failover.from);
+
+    Some(format!("{announcement}, because it kept running there until {last_write}"))
+}
+
+fn describe_limited_loss(taken_at: Timestamp, loss: Span, node: &NodeName) -> String {
+    format!("its data is from {taken_at}: up to {loss} of writes on {node} are lost")
 }
 
 /// Returns the longest time that another node's clock may take for a fence delay.
@@ -105,7 +139,7 @@ fn describe_loss(state: &State, copy: &VolumeCopy, source: &Node, now: Timestamp
             "its data is from {taken_at}: all later writes on {node} are lost, and it may still \
              run there"
         ),
-        _ => format!("its data is from {taken_at}: up to {loss} of writes on {node} are lost"),
+        _ => describe_limited_loss(taken_at, loss, node),
     }
 }
 

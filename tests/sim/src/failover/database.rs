@@ -1,13 +1,14 @@
 //! Writes in place of the database's container, and notes what each container finds.
 
 use std::{
-    fs,
+    fs::{self, File},
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
 use jaco_api::{model::Timestamp, sync::LockExt as _};
+use jaco_engine::{clock::Clock as _, testing::SimulatedClock};
 use jaco_runtime::{
     container::{ContainerStatus, label},
     testing::FakeRuntime,
@@ -36,19 +37,38 @@ pub(crate) struct Loss {
 /// What has happened to the database.
 #[derive(Debug, Default)]
 pub(crate) struct History {
-    /// The host, the id and the start of the container that runs now.
+    /// The host, the id and the start of the newest container that runs now.
     pub(crate) server: Option<(usize, String, Option<Timestamp>)>,
     /// The writes that the database should have.
     writes: Vec<Write>,
     pub(crate) losses: Vec<Loss>,
     /// The first time at which two containers were alive.
-    pub(crate) overlap: Option<Duration>,
+    overlap: Option<Duration>,
 }
 
 /// The database of a run. It keeps writing while the run waits for something else.
 pub(crate) struct Database {
     history: Arc<Mutex<History>>,
     _writer: AbortOnDropHandle<()>,
+}
+
+/// A host on which the database may run.
+struct DatabaseHost {
+    engine: FakeRuntime,
+    clock: SimulatedClock,
+    volume: PathBuf,
+}
+
+impl DatabaseHost {
+    /// Writes the time into the volume, and returns it as it is stored.
+    fn write(&self, now: Duration) -> Write {
+        let path = self.volume.join("time");
+        fs::write(&path, now.as_millis().to_string()).expect("the volume exists");
+
+        let dated = File::open(&path).and_then(|file| file.set_modified(self.clock.file_time()));
+        dated.expect("the file was just written");
+        read_last_write(&self.volume)
+    }
 }
 
 /// Returns the last write in the directory of a volume.
@@ -59,8 +79,11 @@ pub(crate) fn read_last_write(volume: &Path) -> Write {
 
 impl Database {
     pub(crate) fn start(site: &Site, began: Instant) -> Self {
-        let locate =
-            |at| (site.cluster.host(at).engine().clone(), site.locate_host(at).join(VOLUME));
+        let locate = |at| DatabaseHost {
+            engine: site.cluster.host(at).engine().clone(),
+            clock: site.cluster.host(at).clock().clone(),
+            volume: site.locate_host(at).join(VOLUME),
+        };
         let hosts: Vec<_> = site.hosts().map(locate).collect();
         let history = Arc::new(Mutex::new(History::default()));
 
@@ -78,16 +101,20 @@ impl Database {
         self.history.lock_anyway()
     }
 
+    pub(crate) fn take_overlap(&self) -> Option<Duration> {
+        self.history.lock_anyway().overlap.take()
+    }
+
     pub(crate) fn take_losses(&self) -> Vec<Loss> {
         std::mem::take(&mut self.history.lock_anyway().losses)
     }
 }
 
 impl History {
-    fn write(&mut self, hosts: &[(FakeRuntime, PathBuf)], now: Duration) {
+    fn write(&mut self, hosts: &[DatabaseHost], now: Duration) {
         let mut alive = Vec::new();
-        for (at, (engine, _)) in hosts.iter().enumerate() {
-            let mut containers = engine.containers();
+        for (at, host) in hosts.iter().enumerate() {
+            let mut containers = host.engine.containers();
             containers.retain(|own| own.status.is_alive());
             containers
                 .retain(|own| own.labels.get(label::SERVICE).is_some_and(|name| name == "db"));
@@ -97,20 +124,29 @@ impl History {
             self.overlap.get_or_insert(now);
         }
 
-        self.server = alive.first().map(|(at, own)| (*at, own.id.clone(), own.started_at));
-        let Some((at, _)) = alive.iter().find(|(_, own)| own.status == ContainerStatus::Running)
-        else {
-            return;
-        };
+        alive.sort_by_key(|(_, own)| own.started_at);
+        let newest = alive.pop();
+        self.server = newest.as_ref().map(|(at, own)| (*at, own.id.clone(), own.started_at));
+        if let Some((at, _)) = newest.filter(|(_, own)| own.status == ContainerStatus::Running) {
+            self.write_as_server(&hosts[at], now);
+        }
 
-        let volume = &hosts[*at].1;
-        let found = read_last_write(volume);
+        // A server that has outlived its failover adds to the loss.
+        for (at, _) in alive.iter().filter(|(_, own)| own.status == ContainerStatus::Running) {
+            let write = hosts[*at].write(now);
+            if let Some(loss) = self.losses.last_mut() {
+                loss.acknowledged = write;
+            }
+        }
+    }
+
+    fn write_as_server(&mut self, host: &DatabaseHost, now: Duration) {
+        let found = read_last_write(&host.volume);
         let lost = self.writes.split_off(self.writes.partition_point(|write| *write <= found));
         if let Some((&first, &acknowledged)) = lost.first().zip(lost.last()) {
             self.losses.push(Loss { first, acknowledged });
         }
 
-        fs::write(volume.join("time"), now.as_millis().to_string()).expect("the volume exists");
-        self.writes.push(read_last_write(volume));
+        self.writes.push(host.write(now));
     }
 }

@@ -90,7 +90,7 @@ impl Incident {
 
     /// Returns whether another node must take over if it lasts.
     pub(super) fn must_fail_over(self) -> bool {
-        // The watchdog ends the freeze of a daemon.
+        // A watchdog ends the freeze of a daemon.
         let loses_node = self.may_lose_writes() && self != Self::FrozenDaemon;
         loses_node
             || matches!(
@@ -208,8 +208,11 @@ impl FailoverRun {
     async fn freeze_daemon(&mut self, at: usize, time: Duration) {
         let (shortest, longest) = WATCHDOG_TIMEOUTS;
         let watchdog = self.site.cluster.node(at).expect("the cluster is whole").watchdog();
-        let timeout =
-            watchdog.probe().await.map_or(longest, |delay| delay.clamp(shortest, longest));
+        let timeout = if self.has_watchdog {
+            watchdog.probe().await.map_or(longest, |delay| delay.clamp(shortest, longest))
+        } else {
+            Duration::MAX
+        };
 
         self.site.cluster.set_frozen(at, true);
         self.site.set_isolated(at, true);

@@ -1,7 +1,8 @@
 //! Runs a database with `failover` through faults and planned work, on hosts whose clocks drift.
 //!
 //! There is never a second writer, no more is lost than was reported, planned work loses nothing,
-//! short faults stop nothing, and lasting ones end in a failover in time.
+//! short faults stop nothing, and lasting ones end in a failover in time. A frozen daemon without a
+//! watchdog does leave a second writer, and the report must then cover its writes too.
 
 pub(crate) mod database;
 mod incident;
@@ -47,6 +48,9 @@ pub fn run(options: Options) -> Report {
         let mut rng = StdRng::seed_from_u64(options.seed);
         let after = Duration::from_secs(*[5, 5, 8, 15].choose(&mut rng).expect("it has values"));
         let mut run = FailoverRun::start(rng, after, Trace::new(options.trace)).await;
+        if options.seed % 4 == 3 {
+            run.remove_watchdog();
+        }
 
         let mut violation = None;
         for _ in 0..INCIDENTS {
@@ -74,6 +78,7 @@ pub struct FailoverRun {
     site: Site,
     database: Database,
     after: Duration,
+    has_watchdog: bool,
     rng: StdRng,
     trace: Trace,
     began: Instant,
@@ -100,12 +105,27 @@ impl FailoverRun {
         let jaco = json!({"deployment": "shop", "volumes": {"data": data}}).to_string();
 
         let database = Database::start(&site, began);
-        let mut run = Self { site, database, after, rng, trace, began, _directory: directory };
+        let mut run = Self {
+            site,
+            database,
+            after,
+            has_watchdog: true,
+            rng,
+            trace,
+            began,
+            _directory: directory,
+        };
         run.note(format_args!("restart: {restart}, data: {data}"));
         run.wait_until(|own| own.site.is_whole()).await;
         let files = Apply { jaco, compose, ..Apply::default() };
         run.site.client().apply_allowing(files, &[]).await.expect("the cluster is whole");
         run
+    }
+
+    /// Lets frozen daemons stay frozen, as under a service manager other than systemd.
+    pub fn remove_watchdog(&mut self) {
+        self.note(format_args!("the hosts have no watchdog"));
+        self.has_watchdog = false;
     }
 
     /// Lets an incident last for some time, and checks its consequences.
@@ -128,7 +148,9 @@ impl FailoverRun {
 
         let server = self.database.history().server.clone();
         let broken = |invariant, what: String| Err(Violation { invariant, what });
-        if let Some(at) = self.database.history().overlap {
+        let is_fenced = self.has_watchdog || incident != Incident::FrozenDaemon;
+        let overlap = self.database.take_overlap();
+        if is_fenced && let Some(at) = overlap {
             return broken("a database has one writer", format!("two ran at {at:.1?}"));
         }
         if incident.must_fail_over() && time >= self.measure_takeover(incident) && !has_moved {
@@ -147,7 +169,7 @@ impl FailoverRun {
 
         match self.database.take_losses()[..] {
             [] => Ok(()),
-            [loss] if incident.may_lose_writes() => self.check_report(loss),
+            [loss] if incident.may_lose_writes() => self.check_report(loss, is_fenced),
             ref losses => broken("planned work loses nothing", format!("{losses:?}")),
         }
     }
@@ -160,7 +182,7 @@ impl FailoverRun {
     }
 
     /// Checks that the last failover has reported a loss, and has kept the lost writes.
-    fn check_report(&self, loss: Loss) -> Checked {
+    fn check_report(&self, loss: Loss, is_fenced: bool) -> Checked {
         let state = self.site.state();
         let failovers =
             state.transfers().filter(|transfer| transfer.kind == TransferKind::Failover);
@@ -173,6 +195,10 @@ impl FailoverRun {
         if loss.acknowledged - loss.first > reported.to_std() {
             let what = format!("{loss:?}, but the report is {report:?}");
             return Err(Violation { invariant: "no more is lost than was reported", what });
+        }
+        if is_fenced && report.contains("kept running") {
+            let invariant = "a writer that is fenced in time is not reported as late";
+            return Err(Violation { invariant, what: format!("{loss:?}: {report:?}") });
         }
 
         let kept =

@@ -1,6 +1,6 @@
 //! Transfers of volumes, and the copies that they leave on nodes.
 
-use std::{fmt, num::NonZeroU32};
+use std::{fmt, num::NonZeroU32, ops::Range};
 
 use serde::{Deserialize, Serialize};
 
@@ -252,6 +252,10 @@ pub struct VolumeTransfer {
     #[doc(hidden)]
     #[serde(skip)]
     pub has_vanished_source: bool,
+    /// The period of writes that a failover has announced as lost, if nobody has seen its old writers stop.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub assumed_loss: Option<Range<Timestamp>>,
 }
 
 impl VolumeTransfer {
@@ -300,6 +304,7 @@ impl VolumeTransfer {
             holds_clients: false,
             is_final: false,
             has_vanished_source: false,
+            assumed_loss: None,
         }
     }
 

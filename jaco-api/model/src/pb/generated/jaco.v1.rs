@@ -12582,6 +12582,12 @@ pub struct VolumeTransfer {
     /// It is a failover from a node on which a volume has vanished.
     #[prost(bool, tag = "33")]
     pub has_vanished_source: bool,
+    /// The period of writes that a failover has announced as lost, if nobody has seen its old writers
+    /// stop. Unix time in milliseconds.
+    #[prost(uint64, optional, tag = "34")]
+    pub assumed_loss_start: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "35")]
+    pub assumed_loss_end: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VolumeCopy {

@@ -48,7 +48,7 @@ fn list_accepted(kind: TransferKind, phase: TransferPhase) -> &'static [&'static
         Archiving => &["archived", "fail"],
         Ready => &["stop", "fail"],
         Installing => &["installed", "fail"],
-        Retiring => &["retired"],
+        Retiring => &["retired", "diverged"],
         _ => &[],
     }
 }
@@ -64,6 +64,7 @@ fn list_events() -> Vec<(&'static str, TransferEvent)> {
         ("halted", TransferEvent::Halted),
         ("installed", TransferEvent::Installed),
         ("retired", TransferEvent::Retired),
+        ("diverged", TransferEvent::Diverged { age: Span(0) }),
         ("fail", TransferEvent::Fail("broken".to_owned())),
     ]
 }
@@ -263,6 +264,26 @@ fn only_the_data_that_a_failover_leaves_behind_never_expires() {
         let role = if kind == Failover { CopyRole::Diverged } else { CopyRole::Previous };
         assert_eq!((copy.node.as_str(), copy.role), ("a", role), "{kind}");
         assert_eq!(copy.expires_at.is_none(), kind == Failover, "{kind}");
+    }
+}
+
+#[test]
+fn a_failover_corrects_its_loss_only_for_writes_after_the_assumed_stop() {
+    // The source has been down for a minute, and should have stopped after five seconds.
+    for (age, expected) in [
+        (Span::secs(3600), "up to 6s of writes on a are lost"),
+        (Span::secs(55), "up to 6s of writes on a are lost"),
+        (Span::secs(20), "up to 41s of writes on a are lost, because it kept running there"),
+    ] {
+        let mut fixture = TransferFixture::new(Failover);
+        fixture.pass(&["begin", "installed"]);
+        let announced = fixture.row().reason.clone().expect("the loss");
+
+        assert_eq!(fixture.report(TransferEvent::Diverged { age }), Outcome::Done);
+        let reason = fixture.row().reason.clone().expect("the loss");
+        assert!(reason.contains(expected), "{age}: {reason}");
+        assert_eq!(reason != announced, expected.contains("because"), "{age}: {reason}");
+        assert_eq!(fixture.list_copies()[0].role, CopyRole::Diverged);
     }
 }
 

@@ -1,11 +1,18 @@
 //! Tests failovers where they meet other features.
 
-use std::time::Duration;
+use std::{fs::File, path::Path, time::Duration};
 
-use jaco_api::model::{Availability, CopyRole, NodeCondition, NodeName, ReplicaState};
-use jaco_client::{Applied, Apply, PromoteOptions, StatusQuery};
-use jaco_engine::testing::cluster::host_name;
-use jaco_runtime::{ContainerRuntime as _, container::label, testing::Op};
+use futures::TryStreamExt as _;
+use jaco_api::model::{
+    Availability, CopyRole, NodeCondition, NodeName, ReplicaState, TransferKind,
+};
+use jaco_client::{Applied, Apply, AuditQuery, PromoteOptions, StatusQuery};
+use jaco_engine::{clock::Clock as _, testing::cluster::host_name};
+use jaco_runtime::{
+    ContainerRuntime as _,
+    container::{VolumeRequest, label},
+    testing::Op,
+};
 use jaco_sim::{
     failover::{FailoverRun, Incident},
     trace::Trace,
@@ -65,6 +72,32 @@ impl Shop {
         failing.map(|problem| problem.title).collect()
     }
 
+    /// Waits for a failover from a host, and lets its old server write a minute later.
+    async fn write_long_after_failover(&self, at: usize, volume: &Path) {
+        self.wait_until_all_run_without(&host_name(at)).await;
+        sleep(seconds(60)).await;
+        assert_eq!(self.count_running_on(at), 1, "nothing has fenced it");
+
+        let file = File::create(volume.join("late")).unwrap();
+        file.set_modified(self.site.cluster.host(at).clock().file_time()).unwrap();
+    }
+
+    /// Waits for the return of a failover's source, and checks that the transfer and the audit log
+    /// admit a loss of more than a minute.
+    async fn assert_loss_is_corrected(&self) {
+        self.wait_until("the return", |state| state.transfers().all(|own| own.has_ended())).await;
+        self.settle().await;
+
+        let state = self.site.state();
+        let failover = state.transfers().find(|own| own.kind == TransferKind::Failover).unwrap();
+        let report = failover.reason.clone().unwrap();
+        assert!(report.contains("up to 1m ") && report.contains("kept running"), "{report}");
+
+        let events = self.client().audit_log(&AuditQuery::default()).await.unwrap();
+        let events: Vec<_> = events.try_collect().await.unwrap();
+        assert!(format!("{events:?}").contains(&report), "{events:?}");
+    }
+
     fn count_running_on(&self, at: usize) -> usize {
         let containers = self.site.cluster.host(at).engine().containers();
         containers.iter().filter(|container| container.status.is_alive()).count()
@@ -81,6 +114,71 @@ async fn no_incident_does_harm_whether_it_is_shorter_or_longer_than_after() {
             Box::pin(run.check(incident, time)).await.unwrap();
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_loss_includes_what_is_written_under_a_frozen_daemon_without_a_watchdog() {
+    let rng = StdRng::seed_from_u64(1);
+    let mut run = Box::pin(FailoverRun::start(rng, seconds(15), Trace::new(true))).await;
+    run.remove_watchdog();
+
+    for time in [4, 22, 40, 70].map(seconds) {
+        Box::pin(run.check(Incident::FrozenDaemon, time)).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_promotion_that_nothing_has_fenced_corrects_its_loss_and_its_problem() {
+    let mut shop = Shop::with(&database(&["data"]), &json!({"data": {"copy": "5s"}})).await;
+    shop.write_and_copy("shop/data", "row").await;
+    let (at, volume) = shop.locate("shop/data");
+
+    shop.site.set_isolated(at, true);
+    shop.wait_until("the outage", |state| state.is_down(&host_name(at))).await;
+    let elsewhere = shop.site.cluster.client((at + 1) % 3).volume("shop/data");
+    elsewhere.start_promotion(&PromoteOptions::new()).await.unwrap();
+    shop.write_long_after_failover(at, &volume).await;
+    shop.site.set_isolated(at, false);
+
+    shop.assert_loss_is_corrected().await;
+    let problems = format!("{:?}", shop.client().problems().await.unwrap());
+    assert!(problems.contains("kept running"), "{problems}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_writes_are_reported_after_a_reboot_and_with_a_wrong_clock() {
+    let mut shop = Shop::with(&database(&["data"]), &failing_over()).await;
+    shop.write_and_copy("shop/data", "row").await;
+    let (at, volume) = shop.locate("shop/data");
+
+    // The daemon is gone, and no service manager fences or restarts it.
+    shop.site.cluster.crash(at).await;
+    shop.site.cluster.host(at).set_clock_ahead(-90_000);
+    shop.write_long_after_failover(at, &volume).await;
+    shop.site.switch_off(at).await;
+    sleep(seconds(300)).await;
+    shop.site.switch_on(at).await;
+
+    shop.assert_loss_is_corrected().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_writes_to_a_volume_that_stays_in_place_are_reported() {
+    let mut compose = database(&["data"]);
+    compose["volumes"]["data"] = json!({"external": true, "name": "existing"});
+    let mut shop = Shop::start().await;
+    let request = VolumeRequest { name: "existing".to_owned(), ..VolumeRequest::default() };
+    shop.site.cluster.host(0).engine().create_volume(&request).await.unwrap();
+    shop.apply(&compose, &failing_over()).await;
+    shop.write_and_copy("shop/data", "row").await;
+    let (at, volume) = shop.locate("shop/data");
+
+    shop.site.cluster.crash(at).await;
+    shop.write_long_after_failover(at, &volume).await;
+    shop.site.switch_on(at).await;
+
+    shop.assert_loss_is_corrected().await;
+    assert!(volume.join("late").exists());
 }
 
 #[tokio::test(start_paused = true)]

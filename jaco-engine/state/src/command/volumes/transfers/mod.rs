@@ -87,6 +87,11 @@ pub enum TransferEvent {
     Installed,
     /// The source has set its data aside.
     Retired,
+    /// The source of a failover with an assumed loss has set its data aside. Since 0.1.3.
+    Diverged {
+        /// The time since the last write to that data.
+        age: Span,
+    },
     /// Ends the transfer before the switch.
     Fail(String),
 }

@@ -2,11 +2,12 @@
 //!
 //! Members of 0.1.2 apply the same entries, so the result of an existing case must never change.
 
-use jaco_model::model::{Span, TransferKind, TransferPhase, VolumeRef, VolumeTransfer};
+use jaco_model::model::{Span, Timestamp, TransferKind, TransferPhase, VolumeRef, VolumeTransfer};
 
 use super::{TransferEvent, backups, copies, recovery, switch};
 use crate::{
     command::{rejection::Rejection, updates::safety_point},
+    scheduler::failover::correct_loss,
     state::Transaction,
 };
 
@@ -59,6 +60,14 @@ pub(super) fn apply_event(
         (Stopped, Event::Halted) => Ok(Installing),
         (Installing, Event::Installed) => switch_to_copy(tx, transfer),
         (Retiring, Event::Retired) => {
+            switch::retire(tx, transfer)?;
+            Ok(Done)
+        }
+        (Retiring, Event::Diverged { age }) => {
+            let last_write = Timestamp(tx.at().0.saturating_sub(age.0));
+            if let Some(loss) = correct_loss(transfer, last_write) {
+                transfer.reason = Some(loss);
+            }
             switch::retire(tx, transfer)?;
             Ok(Done)
         }

@@ -12,7 +12,7 @@ use crate::{
         volumes::{leftovers, records::remove_users},
     },
     scheduler::{
-        failover::{find_outage, plan_failover},
+        failover::{find_assumed_loss, find_outage, plan_failover},
         lost::FENCE_MARGIN,
     },
     state::{ReplicaVolume, Transaction},
@@ -90,6 +90,9 @@ pub(super) fn begin_failover(
     // Planning again checks the copy and the target, and describes the loss as it is now.
     let copy = copy.ok_or_else(|| reject("its copy was removed".to_owned()))?;
     transfer.reason = plan_failover(state, copy, "", tx.at()).map_err(reject)?.reason;
+    if state.supports(Feature::StandbyStatus) {
+        transfer.assumed_loss = find_assumed_loss(state, copy, source);
+    }
     stop_replicas(tx, transfer)
 }
 
