@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use jaco_api::model::{CopyRole, DeploymentName, VolumeDetails, VolumeOrigin};
+use jaco_api::model::{
+    CopyRole, DeploymentName, VolumeDetails, VolumeOrigin, VolumeState, VolumeSummary,
+    volume_location,
+};
 use jaco_client::{Client, Goal};
 use serde::Serialize;
 
@@ -67,7 +70,7 @@ pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result
     let adopted = volumes.iter().filter(|volume| volume.origin == VolumeOrigin::Adopted);
     let adopted: BTreeSet<_> = adopted.map(|volume| &volume.summary.name).collect();
     let names = deleted.volumes.iter().filter(|name| args.volumes || !adopted.contains(name));
-    let names = Vec::from_iter(names.cloned()).join(", ");
+    let names = Vec::from_iter(names.map(|name| name_own_volume(name, &volumes))).join(", ");
     if !names.is_empty() {
         out.say(&if uses_trash {
             format!(
@@ -117,6 +120,32 @@ async fn uses_trash(args: &DeleteArgs, client: &Client) -> bool {
     !deploys.iter().any(|own| own.deployment == args.deployment && own.preview_of.is_some())
 }
 
+/// Returns the name under which a notice shows a volume that the deletion concerns.
+fn name_own_volume(name: &str, volumes: &[VolumeDetails]) -> String {
+    // A volume that has replaced a directory is recorded under that directory's path. The path
+    // would name the wrong data, because the directory stays.
+    let has_replaced_directory = |volume: &&VolumeDetails| {
+        volume.summary.name == name
+            && volume.origin == VolumeOrigin::Created
+            && volume_location(name) != name
+    };
+    match volumes.iter().find(has_replaced_directory) {
+        Some(volume) => one_line(&volume.id),
+        None => name.to_owned(),
+    }
+}
+
+/// Returns the name under which a notice shows a volume that stays. A spare shares its id with the
+/// data in use, which may not stay.
+fn name_remaining_volume(volume: &VolumeDetails) -> String {
+    let VolumeSummary { name, node, .. } = &volume.summary;
+    if volume.state == VolumeState::Spare {
+        one_line(&format!("{} on {node} (a spare)", volume_location(name)))
+    } else {
+        one_line(&volume.id)
+    }
+}
+
 /// Prints what is left of the volumes that `--volumes` deletes.
 fn report_remaining_data(volumes: &[VolumeDetails], out: &Output) {
     let mut deleted = volumes.to_vec();
@@ -146,7 +175,7 @@ fn report_remaining_data(volumes: &[VolumeDetails], out: &Output) {
 fn report_remaining_volumes(volumes: &[VolumeDetails], out: &Output) {
     let list = |origin: VolumeOrigin| {
         let matching = volumes.iter().filter(|v| v.origin == origin && !v.summary.removing);
-        let ids: BTreeSet<_> = matching.map(|volume| one_line(&volume.id)).collect();
+        let ids: BTreeSet<_> = matching.map(name_remaining_volume).collect();
         (!ids.is_empty()).then(|| Vec::from_iter(ids).join(", "))
     };
     if let Some(ids) = list(VolumeOrigin::Adopted) {
@@ -159,5 +188,28 @@ fn report_remaining_volumes(volumes: &[VolumeDetails], out: &Output) {
         out.say(&format!(
             "External volumes and host paths are kept; JACO never deletes them: {ids}"
         ));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_volume_that_has_replaced_a_directory_is_not_named_by_that_directory() {
+        for (name, expected) in [("a:/srv/data", "shop/./data"), ("shop_data", "shop_data")] {
+            let mut volume = VolumeDetails::from_summary(VolumeSummary {
+                name: name.to_owned(),
+                node: "b".parse().unwrap(),
+                deployment: "shop".parse().unwrap(),
+                services: Vec::new(),
+                kept: false,
+                external: false,
+                removing: false,
+            });
+            volume.id = "shop/./data".to_owned();
+
+            assert_eq!(name_own_volume(name, &[volume]), expected);
+        }
     }
 }

@@ -168,6 +168,25 @@ async fn delete_says_which_volumes_it_leaves() {
 }
 
 #[tokio::test]
+async fn delete_tells_a_directory_from_the_volume_that_has_replaced_it() {
+    let fake = shop();
+    let name = "node-a:/srv/shop/data".to_owned();
+    let current = pb::VolumeSummary { name, ..volume("./data", &["shop/db"]) };
+    let directory = pb::VolumeSummary {
+        node: "node-a".into(),
+        origin: "external".into(),
+        external: true,
+        state: "spare".into(),
+        ..current.clone()
+    };
+    fake.edit(|t| t.volumes = vec![current, directory]);
+
+    let text = jaco(&fake, &["delete", "shop", "--volumes"]).await;
+
+    assert!(text.contains("never deletes them: /srv/shop/data on node-a (a spare)\n"), "{text}");
+}
+
+#[tokio::test]
 async fn delete_does_not_suggest_a_flag_that_leaves_adopted_volumes() {
     let fake = shop_with_volumes();
     fake.edit(|t| t.volumes[0].origin = "adopted".into());
