@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use jaco_model::model::{
     CopyRole, FailoverPolicy, Feature, Node, NodeId, Replica, ReplicaId, Span, TransferKind,
-    VolumeCopy, VolumeRef, WriterStatus,
+    VolumeCopy, VolumeRef, VolumeTransfer, WriterStatus,
 };
 
 use crate::state::State;
@@ -111,7 +111,18 @@ impl State {
         });
 
         let last = own.max_by_key(|transfer| transfer.started_at)?;
-        let is_open = !last.has_ended() || self.copy(&last.id).is_some();
+        let is_open =
+            !last.has_ended() || self.copy(&last.id).is_some() || self.has_left_spare(last);
         last.reason.clone().filter(|_| is_open)
+    }
+
+    /// Returns whether data that a failover has replaced is still in place on its source. That is so
+    /// for storage that JACO has not created, which becomes no diverged copy.
+    pub(crate) fn has_left_spare(&self, failover: &VolumeTransfer) -> bool {
+        let Some(source) = self.node_named(&failover.from) else { return false };
+        let volumes = failover.volumes.iter().filter(|own| !failover.emptied.contains(own));
+        let mut records = volumes.filter_map(|own| self.volume_record(&own.name, source.id));
+
+        records.any(|record| record.spare && record.has_data() && !record.volume.removing)
     }
 }

@@ -23,8 +23,8 @@ const COPY_GRACE: Duration = Duration::from_mins(15);
 /// The time for which the update of a copy may fail. An update of its service interrupts it, and the
 /// next attempt follows within about a minute.
 const COPY_RETRY_GRACE: Duration = Duration::from_mins(3);
-/// The time for which a failover is reported that has left no data behind to remove.
-const VANISHED_REPORT_TIME: Duration = Duration::from_hours(24);
+/// The time for which a failover is reported that has left no diverged copy to remove.
+const UNCOPIED_REPORT_TIME: Duration = Duration::from_hours(24);
 
 pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
     let mut found: Vec<Symptom> = Vec::new();
@@ -187,7 +187,7 @@ fn check_lag(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Sympto
     Some(symptom.with_advice(format!("it is from {taken_at}"), command))
 }
 
-/// Reports each failover until an operator has removed the data that it left behind.
+/// Reports each failover until an operator has removed its diverged copy, or for a day if it has none.
 fn check_failovers(state: &State, now: Timestamp) -> Vec<Symptom> {
     let mut found = Vec::new();
 
@@ -195,10 +195,10 @@ fn check_failovers(state: &State, now: Timestamp) -> Vec<Symptom> {
     for transfer in state.transfers() {
         let awaits_node = transfer.has_succeeded() && !transfer.has_ended();
         let is_only_trace = transfer.has_succeeded()
-            && transfer.has_vanished_source
+            && (transfer.has_vanished_source || state.has_left_spare(transfer))
             && state.copy(&transfer.id).is_none()
             && transfer.volumes.iter().any(|volume| state.used_volume(&volume.name).is_some())
-            && now.since(transfer.changed_at) < VANISHED_REPORT_TIME;
+            && now.since(transfer.changed_at) < UNCOPIED_REPORT_TIME;
 
         let is_reported = awaits_node || is_only_trace;
         if transfer.kind == TransferKind::Failover && is_reported && !transfer.is_disposal() {
@@ -227,7 +227,11 @@ fn describe_failover(
     let main = state.choose_main_volume(volumes)?;
     let failover = state.transfer(id).filter(|transfer| transfer.kind == TransferKind::Failover);
     let loss = failover.and_then(|transfer| transfer.reason.clone());
-    let cause = loss.unwrap_or_else(|| format!("its last writes are in the diverged copy {id}"));
+    let mut cause =
+        loss.unwrap_or_else(|| format!("its last writes are in the diverged copy {id}"));
+    if failover.is_some_and(|transfer| transfer.has_ended() && state.has_left_spare(transfer)) {
+        cause.push_str(&format!("; `jaco volume list` shows the old data on {from} as a spare"));
+    }
 
     let subject = ProblemSubject::Failover(id.into());
     let title = if state.copy(id).is_some_and(|copy| copy.reason.is_some()) {

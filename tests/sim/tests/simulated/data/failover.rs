@@ -82,8 +82,8 @@ impl Shop {
         file.set_modified(self.site.cluster.host(at).clock().file_time()).unwrap();
     }
 
-    /// Waits for the return of a failover's source, and checks that the transfer and the audit log
-    /// admit a loss of more than a minute.
+    /// Waits for the return of a failover's source, and checks that every report
+    /// admits a loss of more than a minute.
     async fn assert_loss_is_corrected(&self) {
         self.wait_until("the return", |state| state.transfers().all(|own| own.has_ended())).await;
         self.settle().await;
@@ -95,7 +95,12 @@ impl Shop {
 
         let events = self.client().audit_log(&AuditQuery::default()).await.unwrap();
         let events: Vec<_> = events.try_collect().await.unwrap();
-        assert!(format!("{events:?}").contains(&report), "{events:?}");
+        let problems = self.client().problems().await.unwrap();
+        let open = Vec::from_iter(problems.iter().filter(|own| own.recovered_at.is_none()));
+        let status = self.client().status(&StatusQuery::default()).await.unwrap();
+        for shown in [format!("{events:?}"), format!("{open:?}"), format!("{status:?}")] {
+            assert!(shown.contains(&report), "{shown}");
+        }
     }
 
     fn count_running_on(&self, at: usize) -> usize {
@@ -128,7 +133,7 @@ async fn the_loss_includes_what_is_written_under_a_frozen_daemon_without_a_watch
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_promotion_that_nothing_has_fenced_corrects_its_loss_and_its_problem() {
+async fn a_promotion_that_nothing_has_fenced_corrects_its_loss() {
     let mut shop = Shop::with(&database(&["data"]), &json!({"data": {"copy": "5s"}})).await;
     shop.write_and_copy("shop/data", "row").await;
     let (at, volume) = shop.locate("shop/data");
@@ -141,8 +146,6 @@ async fn a_promotion_that_nothing_has_fenced_corrects_its_loss_and_its_problem()
     shop.site.set_isolated(at, false);
 
     shop.assert_loss_is_corrected().await;
-    let problems = format!("{:?}", shop.client().problems().await.unwrap());
-    assert!(problems.contains("kept running"), "{problems}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -179,6 +182,11 @@ async fn late_writes_to_a_volume_that_stays_in_place_are_reported() {
 
     shop.assert_loss_is_corrected().await;
     assert!(volume.join("late").exists());
+
+    // There is no diverged copy whose removal could end the problem.
+    shop.skip(Duration::from_hours(25)).await;
+    let titles = shop.list_problem_titles().await;
+    assert!(!titles.iter().any(|title| title.contains("has failed over")), "{titles:?}");
 }
 
 #[tokio::test(start_paused = true)]
