@@ -14,20 +14,14 @@ use crate::{
 
 /// A copy of the ledger's volume.
 #[derive(Debug)]
-pub(crate) struct ListedCopy {
-    pub(crate) id: String,
+struct ListedCopy {
+    id: String,
     role: String,
-    pub(crate) taken_at: Option<SystemTime>,
+    taken_at: Option<SystemTime>,
     expires: bool,
 }
 
-impl ListedCopy {
-    pub(crate) fn is_standing(&self) -> bool {
-        self.role == "standing"
-    }
-}
-
-pub(crate) fn list_copies(site: &Site) -> Result<Vec<ListedCopy>> {
+fn list_copies(site: &Site) -> Result<Vec<ListedCopy>> {
     let read = |row: &Value| {
         Some(ListedCopy {
             id: row["id"].as_str()?.to_owned(),
@@ -39,6 +33,16 @@ pub(crate) fn list_copies(site: &Site) -> Result<Vec<ListedCopy>> {
     let rows = site.list("volume copies")?;
     let own = rows.iter().filter(|row| row["volumes"].to_string().contains("\"ledger/data\""));
     own.map(|row| read(row).ok_or_else(|| SoakError::Output(row.to_string()))).collect()
+}
+
+/// Waits for a standing copy from after an instant, and returns its id.
+pub(crate) fn await_standing_copy(site: &Site, instant: SystemTime) -> Result<String> {
+    insist("a new standing copy", || {
+        let copies = list_copies(site)?;
+        let mut standing = copies.iter().filter(|copy| copy.role == "standing");
+        let new = standing.find(|copy| copy.taken_at > Some(instant));
+        new.map(|copy| copy.id.clone()).ok_or_else(|| SoakError::Output(format!("{copies:?}")))
+    })
 }
 
 pub(crate) fn expect_none_missing(missing: &BTreeSet<u64>, place: &str) -> Result<()> {

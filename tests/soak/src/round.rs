@@ -11,7 +11,7 @@ use jaco_harness::Daemon;
 
 use crate::{
     Result, SoakError,
-    audit::{check_daemons, expect_none_missing, list_copies},
+    audit::{await_standing_copy, check_daemons, expect_none_missing},
     clients::count_in_raft,
     faults::Fault,
     hardware::Hardware,
@@ -88,9 +88,9 @@ impl Round<'_> {
         match action {
             Action::Jaco(arguments) => drop(self.seat.run(arguments)?),
             Action::Join(index) => self.site.nodes[*index].join(self.seat)?,
-            Action::AwaitCopy => drop(self.await_copy()?),
+            Action::AwaitCopy => drop(await_standing_copy(self.site, self.began)?),
             Action::CloneCopy => {
-                let id = self.await_copy()?;
+                let id = await_standing_copy(self.site, self.began)?;
                 self.seat.run(&format!("volume clone ledger/data rescue/data --copy {id}"))?;
             }
             Action::CheckRescue => {
@@ -106,15 +106,6 @@ impl Round<'_> {
             }
         }
         Ok(())
-    }
-
-    fn await_copy(&self) -> Result<String> {
-        insist("a new standing copy", || {
-            let copies = list_copies(self.site)?;
-            let mut standing = copies.iter().filter(|copy| copy.is_standing());
-            let new = standing.find(|copy| copy.taken_at > Some(self.began));
-            new.map(|copy| copy.id.clone()).ok_or_else(|| SoakError::Output(format!("{copies:?}")))
-        })
     }
 
     /// Takes a step, and repeats it if it fails: the cluster may still recover from a fault.

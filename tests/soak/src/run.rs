@@ -13,7 +13,7 @@ use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 
 use crate::{
     Procedure, Result, SoakError,
-    audit::Auditor,
+    audit::{Auditor, await_standing_copy},
     clients::{monitor, send_writes},
     faults::Fault,
     hardware::Hardware,
@@ -126,6 +126,9 @@ impl Soak {
         usage: &mut Vec<Vec<Usage>>,
     ) -> Result<()> {
         site.deploy()?;
+        // The first copy may show PostgreSQL in the middle of its initialisation, or lack the table.
+        await_standing_copy(site, SystemTime::now())?;
+
         if self.planted == Some(PlantedBug::MissingFsync) {
             report.note("planted: the daemons skip fsync");
             site.nodes.iter().try_for_each(|node| node.restart_under(&WITHOUT_FSYNC))?;
