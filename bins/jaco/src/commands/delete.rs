@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use clap::Args;
 use jaco_api::model::{
     CopyRole, DeploymentName, VolumeDetails, VolumeOrigin, VolumeState, VolumeSummary,
-    volume_location,
+    transferred_volume_name, volume_location,
 };
 use jaco_client::{Client, Goal};
 use serde::Serialize;
@@ -124,12 +124,8 @@ async fn uses_trash(args: &DeleteArgs, client: &Client) -> bool {
 fn name_own_volume(name: &str, volumes: &[VolumeDetails]) -> String {
     // A volume that has replaced a directory is recorded under that directory's path. The path
     // would name the wrong data, because the directory stays.
-    let has_replaced_directory = |volume: &&VolumeDetails| {
-        volume.summary.name == name
-            && volume.origin == VolumeOrigin::Created
-            && volume_location(name) != name
-    };
-    match volumes.iter().find(has_replaced_directory) {
+    let in_engine = transferred_volume_name(name);
+    match volumes.iter().find(|volume| in_engine != name && volume.summary.name == in_engine) {
         Some(volume) => one_line(&volume.id),
         None => name.to_owned(),
     }
@@ -199,7 +195,7 @@ mod tests {
     fn a_volume_that_has_replaced_a_directory_is_not_named_by_that_directory() {
         for (name, expected) in [("a:/srv/data", "shop/./data"), ("shop_data", "shop_data")] {
             let mut volume = VolumeDetails::from_summary(VolumeSummary {
-                name: name.to_owned(),
+                name: transferred_volume_name(name),
                 node: "b".parse().unwrap(),
                 deployment: "shop".parse().unwrap(),
                 services: Vec::new(),

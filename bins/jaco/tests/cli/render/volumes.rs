@@ -170,9 +170,9 @@ async fn delete_says_which_volumes_it_leaves() {
 #[tokio::test]
 async fn delete_tells_a_directory_from_the_volume_that_has_replaced_it() {
     let fake = shop();
-    let name = "node-a:/srv/shop/data".to_owned();
-    let current = pb::VolumeSummary { name, ..volume("./data", &["shop/db"]) };
+    let current = volume("./data", &["shop/db"]);
     let directory = pb::VolumeSummary {
+        name: "node-a:/srv/shop/data".into(),
         node: "node-a".into(),
         origin: "external".into(),
         external: true,
