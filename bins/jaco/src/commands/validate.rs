@@ -147,11 +147,17 @@ fn describe_plan(document: &ManifestDocument) -> Vec<String> {
 
 fn describe_route(route: &RouteDefinition<Password>) -> String {
     let service = &route.service;
-    let target = match (route.options.port_from_image, route.port) {
+    let mut target = match (route.options.port_from_image, route.port) {
         (false, port) => format!("{service}:{port}"),
         (true, 0) => format!("{service}, at the lowest port that its image exposes"),
         (true, port) => format!("{service}:{port}, or a lower port that its image exposes"),
     };
+    // The route's own port then gets only plain HTTP.
+    if let Some(to) = &route.options.passthrough {
+        let plain = if to.redirects_http { String::new() } else { format!(", HTTP to {target}") };
+        target = format!("TLS to {}:{}{plain}", to.service, to.port);
+    }
+
     let has_slash = route.options.literal_path.as_ref().is_some_and(|path| path.ends_with('/'));
     let slash = if has_slash { "/" } else { "" };
     format!("  route {}{slash}: {target} (guards: {})", route.url(), route.describe_guards())
@@ -175,6 +181,8 @@ fn format_explanations(all: &[Explanation]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use jaco_api::model::{TlsMode, TlsPassthrough};
+
     use super::*;
 
     #[test]
@@ -191,5 +199,25 @@ mod tests {
         assert!(describe_route(&route).contains("web:8080, or a lower port that its image"));
         route.port = 0;
         assert!(describe_route(&route).contains("web, at the lowest port that its image"));
+    }
+
+    #[test]
+    fn a_passthrough_is_shown_with_both_of_its_targets() {
+        let describe = |redirects_http| {
+            let mut route = RouteDefinition::new("mail.example", "/", "web".parse().unwrap(), 80);
+            let service = "proxy".parse().unwrap();
+            route.options.passthrough =
+                Some(TlsPassthrough { service, port: 443, proxy_protocol: None, redirects_http });
+            describe_route(&route.with_tls(TlsMode::Off))
+        };
+
+        assert_eq!(
+            describe(true),
+            "  route https://mail.example: TLS to proxy:443 (guards: HTTPS only)"
+        );
+        assert_eq!(
+            describe(false),
+            "  route https://mail.example: TLS to proxy:443, HTTP to web:80 (guards: HTTPS is optional)"
+        );
     }
 }

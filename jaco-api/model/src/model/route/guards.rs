@@ -12,10 +12,12 @@ impl<P> RouteDefinition<P> {
     #[doc(hidden)]
     pub fn describe_guards(&self) -> String {
         let mut guards = self.options.list_guards();
+        let forwards_http = self.options.passthrough.as_ref().is_some_and(|to| !to.redirects_http);
         let transport = match (self.has_https(), guards.is_empty()) {
             _ if needs_import(&self.tls, &self.domain) => {
                 "no HTTPS unless a certificate is imported"
             }
+            _ if forwards_http => "HTTPS is optional",
             (true, true) => "HTTPS only",
             (true, false) => "HTTPS",
             (false, true) => "none",

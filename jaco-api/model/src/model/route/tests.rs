@@ -149,6 +149,8 @@ fn guards_are_described_without_passwords() {
     let span = serde_json::to_string(&crate::model::Span::secs(1)).unwrap();
     let mut guarded: RouteDefinition<Password> =
         serde_json::from_str(&COMPLETE.replace("SPAN", &span)).unwrap();
+    // A passthrough has a test of its own.
+    guarded.options.passthrough = None;
     assert_eq!(
         guarded.describe_guards(),
         "HTTPS; basic_auth ann; auth infra/sso except /up; allow_preflight; allow 192.0.2.0/24; \
@@ -162,6 +164,23 @@ fn guards_are_described_without_passwords() {
     for (size, shown) in [(1500, "1500"), (3 << 30, "3g")] {
         guarded.options.max_body = Some(size);
         assert_eq!(guarded.describe_guards(), format!("no HTTPS; max_body {shown}"));
+    }
+}
+
+#[test]
+fn a_passthrough_promises_https_only_if_it_redirects_http() {
+    for (redirects_http, guards) in [(true, "HTTPS only"), (false, "HTTPS is optional")] {
+        let mut route: RouteDefinition =
+            RouteDefinition::new("mail.example", "/", "proxy".parse().unwrap(), 80);
+        let service = route.service.clone();
+        route.options.passthrough = Some(super::TlsPassthrough {
+            service,
+            port: 443,
+            proxy_protocol: None,
+            redirects_http,
+        });
+
+        assert_eq!(route.with_tls(TlsMode::Off).describe_guards(), guards);
     }
 }
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use jaco_model::model::{
-    DeploymentStatus, Explanation, ExplanationSubject, Hidden, OperatorAction, Placement,
-    ProblemSubject, Remedy, Replica, ReplicaId, ReplicaState, ReplicaStatus, RouteSpec,
-    ServiceStatus, Timestamp, units,
+    DeploymentName, DeploymentStatus, Explanation, ExplanationSubject, Hidden, OperatorAction,
+    Placement, ProblemSubject, Remedy, Replica, ReplicaId, ReplicaState, ReplicaStatus,
+    RouteDefinition, RouteSpec, ServiceStatus, Timestamp, units,
 };
 
 use super::{MAX_LINES, append_reason, begin_explanation, format_recent};
@@ -15,6 +15,18 @@ pub(super) struct DeploymentExplainer<'a> {
     pub(super) state: &'a State,
     pub(super) deployment: &'a DeploymentStatus,
     pub(super) now: Timestamp,
+}
+
+/// Says where the nodes send the clients of a route.
+fn describe_forwarding(deployment: &DeploymentName, route: &RouteSpec<Hidden>) -> String {
+    let target = format!("port {} of {deployment}/{}", route.port, route.service);
+    let definition = RouteDefinition::try_from(route.clone()).ok();
+    let Some(to) = definition.and_then(|route| route.options.passthrough) else {
+        return format!("forwards it to {target}");
+    };
+
+    let tls = format!("passes its TLS through to port {} of {deployment}/{}", to.port, to.service);
+    if to.redirects_http { tls } else { format!("{tls}, and forwards plain HTTP to {target}") }
 }
 
 /// Returns whether a domain, an address or a URL leads to a route. A domain names all its routes.
@@ -134,7 +146,7 @@ impl DeploymentExplainer<'_> {
                 "shows the maintenance page".to_owned()
             }
             Some(redirect) => format!("redirects it to {}", redirect.url),
-            None => format!("forwards it to port {} of {name}/{}", route.port, route.service),
+            None => describe_forwarding(name, route),
         };
         explanation.placement.insert(0, format!("every node {target}"));
 
@@ -266,5 +278,31 @@ impl DeploymentExplainer<'_> {
         }
 
         format_recent(self.now, events)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use jaco_model::model::{TlsMode, TlsPassthrough};
+
+    use super::*;
+    use crate::testing::builders::name;
+
+    #[test]
+    fn a_passthrough_is_explained_with_the_port_for_tls() {
+        let mut route = RouteDefinition::new("mail.example", "/", name("proxy"), 80);
+        let service = name("proxy");
+        route.options.passthrough = Some(TlsPassthrough {
+            service,
+            port: 443,
+            proxy_protocol: None,
+            redirects_http: false,
+        });
+
+        assert_eq!(
+            describe_forwarding(&name("mail"), &route.with_tls(TlsMode::Off).into()),
+            "passes its TLS through to port 443 of mail/proxy, and forwards plain HTTP to port 80 \
+             of mail/proxy"
+        );
     }
 }
