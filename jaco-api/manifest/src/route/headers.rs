@@ -143,7 +143,7 @@ fn set(
                 && SECRET_HEADERS.contains(&name.as_str())
             {
                 let message =
-                    format!("`{}` is a secret, but headers are not encrypted", cut(&entry.key));
+                    format!("a route cannot set the request header `{}`", cut(&entry.key));
                 let hint = "use `secrets` in the compose file instead";
                 return report.error_hint(entry.mark, message, hint);
             }
