@@ -13,8 +13,8 @@ use crate::{
 /// The arguments of `jaco explain`.
 #[derive(Debug, Args)]
 pub struct ExplainArgs {
-    /// Deployment, service, replica, route or volume, such as shop, shop/web, shop.web.1,
-    /// shop.example.com or shop/data.
+    /// Deployment, service, replica, route, volume or node, such as shop, shop/web, shop.web.1,
+    /// shop.example.com, shop/data or node1.
     #[arg(value_name = "NAME", add = complete::targets())]
     name: String,
 }
