@@ -49,6 +49,9 @@ const MAX_STREAM_CALLS: u32 = 128;
 /// Time without calls after which a connection is replaced. Only one with open calls is pinged, so it may have died
 /// unnoticed, for example because this node has got another address.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(5);
+/// Time without calls after which the pool drops a connection when it opens another one. The transport is not told when a
+/// member is removed, and its connections would stay forever.
+const MAX_POOLED_TIME: Duration = Duration::from_mins(5);
 /// Size of a snapshot chunk.
 const CHUNK_BYTES: usize = 1 << 20;
 
@@ -136,6 +139,8 @@ impl GrpcTransport {
         channels.retain(|(id, at, _), _| {
             *id != to.id || *at == to.member.raft_addr || *at == to.member.api_addr
         });
+        // Open calls keep their connection.
+        channels.retain(|_, pooled| pooled.used_at.elapsed() < MAX_POOLED_TIME);
         let pooled = PooledChannel { channel: channel.clone(), calls: 1, used_at: Instant::now() };
         channels.insert((to.id, addr, lane), pooled);
         Ok(channel)
@@ -314,5 +319,40 @@ impl SnapshotAssembler {
             ApiError::new(ErrorCode::VersionMismatch, "a snapshot came without its header")
         })?;
         Ok(PeerRequest::Snapshot { header, data: self.data.into() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use jaco_model::model::{ClusterId, Timestamp};
+
+    use super::*;
+    use crate::{pki::Authority, raft::types::Member};
+
+    fn create_peer(id: u64) -> Peer {
+        let address = SocketAddr::from(([127, 0, 0, 1], 7000));
+        let name = format!("node{id}").parse().unwrap();
+        Peer { id: NodeId(id), member: Member { name, api_addr: address, raft_addr: address } }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_pool_forgets_members_that_are_no_longer_called() {
+        let now = Timestamp::from_system_time(std::time::SystemTime::now());
+        let cluster = ClusterId(uuid::Uuid::from_u128(1));
+        let authority = Authority::create(cluster, now).unwrap();
+        let own = PeerIdentity { cluster, node: "own".parse().unwrap(), member: NodeId(0) };
+        let issued = authority.issue(&own, &[], now).unwrap();
+        let transport = GrpcTransport::new();
+        transport.trust(authority.ca_pem(), Credentials::new(&issued).unwrap());
+
+        // The first member stays, and the other one is replaced again and again. Channels connect only for a call.
+        for replacement in 2..10 {
+            tokio::time::advance(MAX_POOLED_TIME).await;
+            transport.streams(&create_peer(1)).unwrap();
+            transport.streams(&create_peer(replacement)).unwrap();
+        }
+
+        let channels = transport.shared.channels.lock_anyway();
+        assert_eq!(Vec::from_iter(channels.keys().map(|(id, ..)| id.0)), [1, 9]);
     }
 }
