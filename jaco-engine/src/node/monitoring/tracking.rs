@@ -74,7 +74,7 @@ pub(in crate::node) async fn track_problems(
         if is_leader {
             changes.extend(sessions.observations().judge(&state, now));
             for change in &mut changes {
-                if let ProblemChange::Announce(problem) = change {
+                if let ProblemChange::Announce(problem) | ProblemChange::Correct(problem) = change {
                     check_remedies_for_message(&api, problem).await;
                 }
             }
@@ -111,6 +111,9 @@ fn log_update(update: &UpdateMonitoring) {
             }
             ProblemChange::Announce(problem) => {
                 tracing::info!(id = problem.id, "announced a problem")
+            }
+            ProblemChange::Correct(problem) => {
+                tracing::info!(id = problem.id, "announced a correction of a problem")
             }
             ProblemChange::Close(id) => tracing::info!(id, "closed a problem"),
             ProblemChange::ExpireSilence(id, _) => tracing::info!(id, "a silence has expired"),

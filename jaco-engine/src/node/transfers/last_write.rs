@@ -36,6 +36,7 @@ impl NodeTransfers {
         let last_write = match search.await {
             Ok(Some(time)) => time,
             Ok(None) => return Ok(TransferEvent::Retired),
+            Err(error @ TransferError::Retry(_)) => return Err(error),
             Err(error) => {
                 // An unreadable file must not keep the data from being listed as a copy.
                 tracing::warn!(
@@ -43,7 +44,7 @@ impl NodeTransfers {
                     %error,
                     "cannot check that the failover has lost no more than it announced"
                 );
-                return Ok(TransferEvent::Retired);
+                return Ok(TransferEvent::Unreadable);
             }
         };
 

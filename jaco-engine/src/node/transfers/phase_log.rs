@@ -144,7 +144,7 @@ fn log_change(before: &VolumeTransfer, after: &VolumeTransfer) {
             log_transfer!(warn, after, ?took, reason, "services have failed over to their copy");
         }
         PhaseOutcome::LostMore => {
-            log_transfer!(warn, after, reason, "a failover has lost more than it announced");
+            log_transfer!(warn, after, reason, "a failover may have lost more than it announced");
         }
         PhaseOutcome::Failed => {
             log_transfer!(warn, after, previous, ?took, reason, "a transfer has failed");

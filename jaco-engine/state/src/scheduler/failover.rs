@@ -114,6 +114,18 @@ pub(crate) fn correct_loss(failover: &VolumeTransfer, last_write: Timestamp) -> 
     Some(format!("{announcement}, because it kept running there until {last_write}"))
 }
 
+/// Describes the loss of a failover again, if its source cannot check what was assumed.
+pub(crate) fn describe_unchecked_loss(failover: &VolumeTransfer) -> Option<String> {
+    let assumed = failover.assumed_loss.as_ref()?;
+    let node = &failover.from;
+    let announcement = describe_limited_loss(assumed.start, round_up(assumed), node);
+
+    Some(format!(
+        "{announcement}, or more if it kept running there; {node} cannot read the old files to \
+         check that, and its log says why"
+    ))
+}
+
 fn describe_limited_loss(taken_at: Timestamp, loss: Span, node: &NodeName) -> String {
     format!("its data is from {taken_at}: up to {loss} of writes on {node} are lost")
 }

@@ -61,20 +61,32 @@ impl MonitoringState {
             return;
         }
 
-        // The resolution must reach every target that got either version.
-        let earlier = self.announced.remove(&problem.id);
+        let earlier = self.replace_announced(problem);
+        for target in self.targets.values_mut() {
+            if !earlier.as_ref().is_some_and(|earlier| target.accepts(earlier)) {
+                target.queue_problem(&self.announced[&problem.id], false, at);
+            }
+        }
+    }
+
+    /// Sends a new version of an announced problem to all of its targets.
+    pub(super) fn correct(&mut self, problem: &ClusterProblem, at: Timestamp) {
+        if self.announced.contains_key(&problem.id) {
+            self.replace_announced(problem);
+            self.remind(&problem.id, at);
+        }
+    }
+
+    /// Stores a problem as announced, and returns its earlier version.
+    fn replace_announced(&mut self, problem: &ClusterProblem) -> Option<ClusterProblem> {
         let mut problem = problem.clone();
-        if let Some(earlier) = &earlier {
+
+        // The resolution must reach every target that got either version.
+        if let Some(earlier) = self.announced.get(&problem.id) {
             problem.is_critical |= earlier.is_critical;
             problem.deployments.extend(earlier.deployments.iter().cloned());
         }
-
-        for target in self.targets.values_mut() {
-            if !earlier.as_ref().is_some_and(|earlier| target.accepts(earlier)) {
-                target.queue_problem(&problem, false, at);
-            }
-        }
-        self.announced.insert(problem.id.clone(), problem);
+        self.announced.insert(problem.id.clone(), problem)
     }
 
     /// Sends an announced problem again, unless it is about to be closed.

@@ -32,6 +32,8 @@ pub enum ProblemChange {
     SetClock(NodeId, Option<WrongClock>),
     /// Records that the state of a node differs from the others, or that it no longer does.
     SetStateDifference(NodeId, Option<StateDifference>),
+    /// Sends a new version of a problem, also to the targets that have got the earlier one.
+    Correct(ClusterProblem),
 }
 
 impl ProblemChange {
@@ -43,6 +45,7 @@ impl ProblemChange {
                 state.open.insert(record.problem.id.clone(), record.clone());
             }
             Self::Announce(problem) => state.announce(problem, at),
+            Self::Correct(problem) => state.correct(problem, at),
             Self::Close(id) => {
                 let mut record = state.open.remove(id);
                 if let Some(record) = &mut record {

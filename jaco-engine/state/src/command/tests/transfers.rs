@@ -48,7 +48,7 @@ fn list_accepted(kind: TransferKind, phase: TransferPhase) -> &'static [&'static
         Archiving => &["archived", "fail"],
         Ready => &["stop", "fail"],
         Installing => &["installed", "fail"],
-        Retiring => &["retired", "diverged"],
+        Retiring => &["retired", "diverged", "unreadable"],
         _ => &[],
     }
 }
@@ -65,6 +65,7 @@ fn list_events() -> Vec<(&'static str, TransferEvent)> {
         ("installed", TransferEvent::Installed),
         ("retired", TransferEvent::Retired),
         ("diverged", TransferEvent::Diverged { age: Span(0) }),
+        ("unreadable", TransferEvent::Unreadable),
         ("fail", TransferEvent::Fail("broken".to_owned())),
     ]
 }
@@ -283,6 +284,7 @@ fn a_failover_corrects_its_loss_only_for_writes_after_the_assumed_stop() {
         let reason = fixture.row().reason.clone().expect("the loss");
         assert!(reason.contains(expected), "{age}: {reason}");
         assert_eq!(reason != announced, expected.contains("because"), "{age}: {reason}");
+        assert_eq!(fixture.row().assumed_loss.is_none(), reason == announced, "{age}");
         assert_eq!(fixture.list_copies()[0].role, CopyRole::Diverged);
     }
 }

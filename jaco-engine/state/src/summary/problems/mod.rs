@@ -57,6 +57,8 @@ pub struct Symptom {
     grace: Duration,
     /// True if it is listed, but sends no message.
     is_quiet: bool,
+    /// True if it corrects what has been said about the problem under another title.
+    is_correction: bool,
 }
 
 impl Symptom {
@@ -84,6 +86,7 @@ impl Symptom {
             origin: None,
             grace: Duration::ZERO,
             is_quiet: false,
+            is_correction: false,
         }
     }
 
@@ -138,6 +141,11 @@ impl Symptom {
     /// Returns whether its subject has not recovered.
     fn is_failing(&self) -> bool {
         self.problem.recovered_at.is_none()
+    }
+
+    /// Returns whether it makes an earlier version of its problem wrong.
+    fn corrects(&self, earlier: &ClusterProblem) -> bool {
+        self.is_correction && self.problem.title != earlier.title
     }
 
     /// Returns whether it makes its subject unavailable now.

@@ -181,7 +181,7 @@ impl ProblemTracker {
 
         let mut changes = Vec::new();
         let record = build_record(symptom, cause, origin, recorded);
-        if recorded.is_none_or(|recorded| differs(recorded, &record)) {
+        if recorded.is_none_or(|own| differs(own, &record) || symptom.corrects(&own.problem)) {
             changes.push(ProblemChange::Record(record));
         }
 
@@ -189,11 +189,12 @@ impl ProblemTracker {
             && !symptom.is_quiet
             && !monitoring.targets.is_empty()
             && !monitoring.silences.contains_key(id);
-        if let Some(Symptom { problem, .. }) = cause
-            && may_announce
-            && announced.is_none_or(|announced| has_spread(problem, announced))
-        {
-            changes.push(ProblemChange::Announce(problem.clone()));
+        let Some(cause) = cause.filter(|_| may_announce) else { return changes };
+
+        if announced.is_some_and(|announced| cause.corrects(announced)) {
+            changes.push(ProblemChange::Correct(cause.problem.clone()));
+        } else if announced.is_none_or(|announced| has_spread(&cause.problem, announced)) {
+            changes.push(ProblemChange::Announce(cause.problem.clone()));
         }
         changes
     }

@@ -233,9 +233,14 @@ fn describe_failover(
         cause.push_str(&format!("; `jaco volume list` shows the old data on {from} as a spare"));
     }
 
+    // A source that confirms the assumed loss removes it.
+    let is_correction = failover.is_some_and(|own| own.has_ended() && own.assumed_loss.is_some());
+
     let subject = ProblemSubject::Failover(id.into());
     let title = if state.copy(id).is_some_and(|copy| copy.reason.is_some()) {
         format!("{from} has writes that {} lacks", main.id)
+    } else if is_correction {
+        format!("{} has failed over from {from}, and may have lost more than announced", main.id)
     } else {
         format!("{} has failed over from {from}", main.id)
     };
@@ -249,5 +254,5 @@ fn describe_failover(
         .with_advice(cause, OperatorAction::ListCopies)
         .with_remedies(removal)
         .affecting([&main.deployment]);
-    Some(symptom)
+    Some(Symptom { is_correction, ..symptom })
 }

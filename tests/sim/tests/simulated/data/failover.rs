@@ -1,10 +1,16 @@
 //! Tests failovers where they meet other features.
 
-use std::{fs::File, path::Path, time::Duration};
+use std::{
+    fs::{self, File},
+    net::TcpListener,
+    path::Path,
+    time::{Duration, SystemTime},
+};
 
 use futures::TryStreamExt as _;
 use jaco_api::model::{
-    Availability, CopyRole, NodeCondition, NodeName, ReplicaState, TransferKind,
+    Availability, CopyRole, NodeCondition, NodeName, NotificationChannel, NotificationKind,
+    ProblemKind, QueuedMessage, ReplicaState, TransferKind,
 };
 use jaco_client::{Applied, Apply, AuditQuery, PromoteOptions, StatusQuery};
 use jaco_engine::{clock::Clock as _, testing::cluster::host_name};
@@ -17,6 +23,7 @@ use jaco_sim::{
     failover::{FailoverRun, Incident},
     trace::Trace,
 };
+use jaco_test_machine::reserve_address;
 use rand::{SeedableRng as _, rngs::StdRng};
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -146,6 +153,66 @@ async fn a_promotion_that_nothing_has_fenced_corrects_its_loss() {
     shop.site.set_isolated(at, false);
 
     shop.assert_loss_is_corrected().await;
+}
+
+/// Announces a failover, lets `change` alter the old data, and lets its node return. Returns the
+/// causes in all messages about the failover.
+async fn list_announced_losses(change: impl FnOnce(&Path, SystemTime)) -> Vec<String> {
+    let mut shop = Shop::with(&database(&["data"]), &failing_over()).await;
+    // The target never responds, so the messages stay in its queue.
+    let target = TcpListener::bind(reserve_address()).unwrap();
+    let url = format!("http://{}", target.local_addr().unwrap());
+    let channel = NotificationChannel::new(NotificationKind::Slack, url);
+    shop.client().add_notification_target("ops", channel).await.unwrap();
+    shop.write_and_copy("shop/data", "row").await;
+    let (at, volume) = shop.locate("shop/data");
+
+    shop.site.cluster.crash(at).await;
+    shop.wait_until_all_run_without(&host_name(at)).await;
+    sleep(seconds(120)).await;
+    change(&volume, shop.site.cluster.host(at).clock().file_time());
+    shop.site.switch_on(at).await;
+    sleep(seconds(300)).await;
+
+    let state = shop.site.state();
+    let outbox = &state.monitoring().targets["ops"].outbox;
+    let problems = outbox.iter().filter_map(QueuedMessage::as_problem).map(|own| &own.problem);
+    let failovers = problems.filter(|problem| problem.kind == ProblemKind::Failover);
+    let causes = Vec::from_iter(failovers.map(|problem| problem.cause.clone()));
+
+    let mut records = state.monitoring().open.values().map(|record| &record.problem);
+    let record = records.find(|problem| problem.kind == ProblemKind::Failover).unwrap();
+    assert_eq!(Some(&record.cause), causes.last(), "the history has the last version");
+    causes
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_confirmed_loss_is_announced_once() {
+    let losses = list_announced_losses(|_, _| {}).await;
+
+    assert_eq!(losses.len(), 1, "{losses:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_corrected_loss_is_announced_again() {
+    let losses = list_announced_losses(|volume, now| {
+        File::create(volume.join("late")).unwrap().set_modified(now).unwrap();
+    })
+    .await;
+
+    assert_eq!(losses.len(), 2, "{losses:?}");
+    assert!(losses[1].contains("because it kept running there"), "{losses:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_loss_that_cannot_be_checked_is_announced_as_such() {
+    let losses = list_announced_losses(|volume, _| {
+        fs::create_dir_all(volume.join("d/".repeat(300))).unwrap();
+    })
+    .await;
+
+    assert_eq!(losses.len(), 2, "{losses:?}");
+    assert!(losses[1].contains("or more if it kept running there"), "{losses:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -358,7 +425,7 @@ async fn a_vanished_volume_that_returns_in_time_is_used_again() {
         volumes.into_iter().find(|own| own.name == "jaco_shop_data").unwrap().lineage_file.unwrap();
 
     // Its disk is away for a moment.
-    std::fs::rename(&mark, mark.with_extension("away")).unwrap();
+    fs::rename(&mark, mark.with_extension("away")).unwrap();
     engine.exit(&engine.containers()[0].id, 1);
     shop.wait_until("the hold", |state| state.copies().any(|own| own.standby.writers.is_stopped()))
         .await;
@@ -367,7 +434,7 @@ async fn a_vanished_volume_that_returns_in_time_is_used_again() {
     let reason = format!("{:?}", status.replicas().next().unwrap().reason);
     assert!(reason.contains("jaco volume promote shop/data"), "{reason}");
 
-    std::fs::rename(mark.with_extension("away"), &mark).unwrap();
+    fs::rename(mark.with_extension("away"), &mark).unwrap();
     shop.settle().await;
     assert_eq!((shop.locate("shop/data").0, shop.read("shop/data")), (at, "row".to_owned()));
 }
@@ -390,7 +457,7 @@ async fn a_copy_that_is_too_old_or_has_vanished_is_a_problem() {
     shop.settle().await;
 
     shop.lose(&shop.node_of("shop/data")).await;
-    std::fs::remove_dir_all(shop.site.locate_copy(&copy.node, &copy.id)).unwrap();
+    fs::remove_dir_all(shop.site.locate_copy(&copy.node, &copy.id)).unwrap();
     shop.wait_until("the report", |state| state.copy(&copy.id).is_none()).await;
     let problems = format!("{:?}", shop.client().problems().await.unwrap());
     assert!(problems.contains("The copy of shop/data has vanished"), "{problems}");
@@ -472,7 +539,7 @@ async fn a_daemon_that_cannot_read_its_deadline_fences_at_its_start() {
     shop.site.cluster.crash(at).await;
     let record = shop.site.cluster.host(at).data_dir().join("agent/fence.json");
     assert!(record.exists());
-    std::fs::write(record, [0; 64]).unwrap();
+    fs::write(record, [0; 64]).unwrap();
     sleep(seconds(9)).await;
     shop.site.switch_on(at).await;
 

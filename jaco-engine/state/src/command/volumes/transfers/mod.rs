@@ -92,6 +92,8 @@ pub enum TransferEvent {
         /// The time since the last write to that data.
         age: Span,
     },
+    /// Like `Diverged`, but the source cannot read that data. Since 0.1.3.
+    Unreadable,
     /// Ends the transfer before the switch.
     Fail(String),
 }

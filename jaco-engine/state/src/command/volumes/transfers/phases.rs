@@ -7,7 +7,7 @@ use jaco_model::model::{Span, Timestamp, TransferKind, TransferPhase, VolumeRef,
 use super::{TransferEvent, backups, copies, recovery, switch};
 use crate::{
     command::{rejection::Rejection, updates::safety_point},
-    scheduler::failover::correct_loss,
+    scheduler::failover::{correct_loss, describe_unchecked_loss},
     state::Transaction,
 };
 
@@ -59,22 +59,35 @@ pub(super) fn apply_event(
         (Ready, Event::Stop) => stop_for_installation(tx, transfer),
         (Stopped, Event::Halted) => Ok(Installing),
         (Installing, Event::Installed) => switch_to_copy(tx, transfer),
-        (Retiring, Event::Retired) => {
-            switch::retire(tx, transfer)?;
-            Ok(Done)
-        }
+        (Retiring, Event::Retired) => retire(tx, transfer, None),
         (Retiring, Event::Diverged { age }) => {
             let last_write = Timestamp(tx.at().0.saturating_sub(age.0));
-            if let Some(loss) = correct_loss(transfer, last_write) {
-                transfer.reason = Some(loss);
-            }
-            switch::retire(tx, transfer)?;
-            Ok(Done)
+            let correction = correct_loss(transfer, last_write);
+            retire(tx, transfer, correction)
+        }
+        (Retiring, Event::Unreadable) => {
+            let correction = describe_unchecked_loss(transfer);
+            retire(tx, transfer, correction)
         }
         (phase, _) => {
             Err(Rejection::conflict(format!("transfer {} is already {phase}", transfer.id)))
         }
     }
+}
+
+/// Ends a transfer whose source has set its data aside. Without a correction, the source confirms
+/// the loss that a failover has assumed.
+fn retire(
+    tx: &mut Transaction<'_>,
+    transfer: &mut VolumeTransfer,
+    correction: Option<String>,
+) -> Result<TransferPhase, Rejection> {
+    match correction {
+        Some(loss) => transfer.reason = Some(loss),
+        None => transfer.assumed_loss = None,
+    }
+    switch::retire(tx, transfer)?;
+    Ok(TransferPhase::Done)
 }
 
 fn begin(
