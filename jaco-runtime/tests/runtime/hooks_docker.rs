@@ -224,11 +224,18 @@ command: [sh, -c, \"trap 'echo told >> /data/log; exit 0' TERM; while :; do slee
 
     let mut reader = spec;
     reader.pre_stop.clear();
+    let stubborn = engine.inspect("jaco.parting.web.1").await.unwrap().id;
     let began = std::time::Instant::now();
     node.advance("parting.web.1", reader);
-    node.until_state("parting.web.1", ReplicaState::Running).await;
+    // The start of the replacement does not count, because a busy engine takes seconds for it.
+    while engine.inspect(&stubborn).await.is_ok_and(|own| own.status.is_alive()) {
+        assert!(began.elapsed() < Duration::from_secs(14), "the container still runs");
+        node.pass(Duration::from_millis(100)).await;
+    }
     let took = began.elapsed();
-    assert!(took >= Duration::from_secs(6) && took < Duration::from_secs(14), "{took:?}");
+    assert!(took >= Duration::from_secs(6), "{took:?}");
+
+    node.until_state("parting.web.1", ReplicaState::Running).await;
     let log = output(&engine, "jaco.parting.web.1", &["cat", "/data/log"]).await;
     assert!(log.ends_with("told\nagain\n"), "{log}");
     clear(&mut node, Some("jaco_hooked_data")).await;
