@@ -9,7 +9,9 @@ use jaco_harness::Browser;
 
 /// Each of these returns an empty string if the page is fine.
 const CHECKS: [&str; 3] = [
-    "document.documentElement.scrollWidth > innerWidth ? 'too wide' : ''",
+    // A square that is moving on the map still follows its way for the previous width.
+    "(document.getAnimations().forEach(animation => animation.finish()),
+        document.documentElement.scrollWidth > innerWidth ? 'too wide' : '')",
     "[...document.querySelectorAll('.card:not(.host)')]
         .filter(card => card.scrollWidth > card.clientWidth + 2)
         .map(card => 'overflows: ' + card.innerText.slice(0, 40)).join()",
