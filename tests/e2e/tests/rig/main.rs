@@ -63,6 +63,7 @@ const MEASURED_ON_MANY: &[Scenario<Fleet>] = scenarios![
     zero_downtime::requests_avoid_a_host_that_is_cut_off,
     leadership::writes_go_on_when_the_leader_is_killed,
     data::the_shop_fails_over_with_its_cache,
+    data::postgres_fails_over_under_load,
     // These saturate the CPU.
     data::the_example_stack_is_updated_under_load_without_a_failed_request,
     data::the_loss_of_the_leader_restarts_no_database,
@@ -127,7 +128,6 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     monitoring::a_team_hears_of_its_port_and_of_a_lost_quorum,
     monitoring::a_release_that_answers_errors_is_rolled_back,
     data::databases_are_moved_and_copied_under_load,
-    data::postgres_fails_over_under_load,
     data::a_harmful_update_is_undone_with_every_row,
     data::the_shop_is_updated_on_schedule_without_a_failed_request,
     data::a_troubled_registry_causes_no_wrong_update,
