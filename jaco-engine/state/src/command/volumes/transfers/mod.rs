@@ -261,6 +261,11 @@ pub(in crate::command) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName)
     let open: Vec<_> = tx.view().transfers().filter(needs_node).cloned().collect();
 
     for mut transfer in open {
+        // Only the source of a failover can correct its loss, so what was announced stands.
+        if transfer.from == *node {
+            transfer.assumed_loss = None;
+        }
+
         // A copy that is becoming the volume may be all that is left, and a restore needs no source.
         let is_restore =
             transfer.kind == TransferKind::Restore && tx.view().supports(Feature::DataLineage);

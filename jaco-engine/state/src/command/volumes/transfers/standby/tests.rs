@@ -1,5 +1,10 @@
-use super::*;
-use crate::testing::{rows::VolumeRows, world::name};
+use jaco_model::model::{TransferKind, TransferPhase};
+
+use super::{super::forget_node, *};
+use crate::testing::{
+    rows::{NOW, SOON, VolumeRows},
+    world::name,
+};
 
 /// Returns whether the report of a node is accepted.
 fn report(rows: &mut VolumeRows, node: &str, report: StandbyReport) -> bool {
@@ -35,5 +40,22 @@ fn released_writers_end_only_the_final_update_of_their_own_copy() {
         let update = rows.put_transfer(TransferKind::Copy, copy, |own| own.is_final = is_final);
         assert!(report(&mut rows, "a", StandbyReport::Released));
         assert_eq!(rows.state.transfer(&update.id).is_none(), is_ended, "{copy} {is_final}");
+    }
+}
+
+#[test]
+fn the_removal_of_its_source_does_not_correct_the_loss_of_a_failover() {
+    // In the first phase, the failover goes on without its source.
+    for phase in [TransferPhase::Installing, TransferPhase::Retiring] {
+        let mut rows = VolumeRows::with_failover();
+        let failover = rows.put_transfer(TransferKind::Failover, "standing", |transfer| {
+            transfer.phase = phase;
+            transfer.assumed_loss = Some(NOW..SOON);
+        });
+
+        rows.change(|tx| forget_node(tx, &failover.from));
+
+        let assumed = &rows.state.transfer(&failover.id).unwrap().assumed_loss;
+        assert_eq!(*assumed, None, "a failover that ends with it counts as corrected");
     }
 }
