@@ -228,7 +228,7 @@ command: [sh, -c, \"trap 'echo told >> /data/log; exit 0' TERM; while :; do slee
     let began = std::time::Instant::now();
     node.advance("parting.web.1", reader);
     // The start of the replacement does not count, because a busy engine takes seconds for it.
-    while engine.inspect(&stubborn).await.is_ok_and(|own| own.status.is_alive()) {
+    while is_alive(&engine, &stubborn).await {
         assert!(began.elapsed() < Duration::from_secs(14), "the container still runs");
         node.pass(Duration::from_millis(100)).await;
     }
@@ -239,6 +239,14 @@ command: [sh, -c, \"trap 'echo told >> /data/log; exit 0' TERM; while :; do slee
     let log = output(&engine, "jaco.parting.web.1", &["cat", "/data/log"]).await;
     assert!(log.ends_with("told\nagain\n"), "{log}");
     clear(&mut node, Some("jaco_hooked_data")).await;
+}
+
+async fn is_alive(engine: &Engine, container: &str) -> bool {
+    match engine.inspect(container).await {
+        Ok(container) => container.status.is_alive(),
+        Err(RuntimeError::NotFound { .. }) => false,
+        Err(error) => panic!("cannot inspect {container}: {error}"),
+    }
 }
 
 /// Starts a registry without images that counts its requests.
