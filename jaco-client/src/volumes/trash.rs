@@ -59,7 +59,8 @@ impl Client {
 /// # Undelete and purge
 impl VolumeHandle {
     /// Starts to bring the volume back from the trash, with the others that were deleted with it on
-    /// its node. The next deploy mounts them.
+    /// its node. The next deploy mounts them. A spare or a copy in the trash comes back only if
+    /// the options name it.
     ///
     /// # Errors
     /// The subcode `copy_not_found`, or `confirmation_required` if the volume exists again.

@@ -55,6 +55,7 @@ pub fn volume_details(state: &State) -> Vec<(Arc<VolumeRecord>, VolumeDetails)> 
             VolumeState::Removing => VolumeState::Removing,
             _ if record.condition == StorageCondition::Missing => VolumeState::Missing,
             _ if record.spare => VolumeState::Spare,
+            _ if state.find_placeholder(name).is_some() => VolumeState::Missing,
             _ if !details.users.is_empty() => VolumeState::InUse,
             other => other,
         };

@@ -1,7 +1,7 @@
 //! Implements `jaco volume undelete`.
 
 use clap::Args;
-use jaco_api::model::{CopyId, VolumeCopy, VolumeId, VolumeRef};
+use jaco_api::model::{CopyId, VolumeCopy, VolumeId, VolumeRef, VolumeTransfer};
 use jaco_client::{Client, UndeleteOptions};
 
 use super::{follow::follow, report::print_warnings, transfers::TransferTimeLimit};
@@ -25,8 +25,12 @@ pub struct UndeleteArgs {
 /// Lists the volumes that an argument stands for. It is a volume unless the trash has volumes
 /// of such a deployment.
 fn list_meant(args: &UndeleteArgs, trash: &[VolumeCopy]) -> Vec<VolumeId> {
+    // A volume of which only a spare or a copy is left is refused, and must not hold up the others.
+    let mut entries = Vec::from_iter(trash.iter().rev());
+    entries.sort_by_key(|copy| copy.reason.is_some());
+
     let mut ids = Vec::new();
-    for copy in trash.iter().rev() {
+    for copy in entries {
         if args.copy.as_ref().is_some_and(|id| *id != copy.copy_id()) {
             continue;
         }
@@ -46,6 +50,27 @@ pub(super) async fn run(
     out: &mut Output,
 ) -> Result<(), Error> {
     let mut done = Vec::new();
+    let result = undelete_all(args, client, out, &mut done).await;
+
+    // The volumes that have come back before a failure stay.
+    if !done.is_empty() {
+        print_undeleted(&done, out)?;
+    }
+    result?;
+
+    if done.iter().all(|transfer| transfer.services.is_empty()) {
+        out.say("The next `jaco apply` that declares the volumes mounts them.");
+    }
+    Ok(())
+}
+
+/// Undeletes one volume after the other, and adds each finished transfer to `done`.
+async fn undelete_all(
+    args: &UndeleteArgs,
+    client: &Client,
+    out: &mut Output,
+    done: &mut Vec<VolumeTransfer>,
+) -> Result<(), Error> {
     let mut undeleted = Vec::new();
 
     for id in list_meant(args, &client.trash().await?) {
@@ -66,17 +91,17 @@ pub(super) async fn run(
         undeleted.extend(transfer.volumes.iter().map(VolumeRef::volume_id));
         done.push(transfer);
     }
+    Ok(())
+}
 
+fn print_undeleted(done: &[VolumeTransfer], out: &mut Output) -> Result<(), Error> {
     out.result(&done, |out| {
-        for transfer in &done {
+        for transfer in done {
             let volumes = VolumeRef::join(&transfer.volumes);
             out.line(&format!("Undeleted {volumes} on {}", transfer.to))?;
         }
         Ok(())
     })?;
     out.flush()?;
-    if done.iter().all(|transfer| transfer.services.is_empty()) {
-        out.say("The next `jaco apply` that declares the volumes mounts them.");
-    }
     Ok(())
 }

@@ -47,6 +47,9 @@ impl<'a> TransferPlanner<'a> {
         if let Some(copy) = self.find_copy_of_lost(id) {
             let mut transfer = self.plan_reinstatement(id, &copy.id)?;
             transfer.reason = copy.taken_at.map(|at| format!("its data is from {at}"));
+            if let Some(reason) = &copy.reason {
+                transfer.warnings.push(format!("this uses the copy {} ({reason})", copy.id));
+            }
             return Ok(transfer);
         }
 
@@ -55,11 +58,7 @@ impl<'a> TransferPlanner<'a> {
         if record.condition == StorageCondition::Missing
             || state.is_awaited_volume(&record.volume.name)
         {
-            return Err(refuse(
-                ErrorSubcode::CopyNotPromotable,
-                format!("cannot promote {id}: it has lost its data, and has no copy"),
-                format!("`jaco volume restore {id}` starts it on a backup"),
-            ));
+            return Err(refuse_without_copy(id, state.find_newest_copy(&record.volume.name)));
         }
         let has_lost_engine = state.supports(Feature::StandbyStatus)
             && state
@@ -99,11 +98,24 @@ impl<'a> TransferPlanner<'a> {
     /// fence then, so its promotion is a restore.
     fn find_copy_of_lost(&self, id: &str) -> Option<&'a VolumeCopy> {
         let state = self.state;
-        let copy = state.find_newest_copy(id)?;
+        let copy = state.find_promotable_copy(id)?;
         let name = &copy.find_volume(id)?.name;
 
         let is_lost = state.find_placeholder(name).is_some()
             || state.used_volume(name).is_none_or(|own| own.condition == StorageCondition::Missing);
         (is_lost && state.supports(Feature::DataLineage)).then_some(copy)
     }
+}
+
+/// Refuses the promotion of lost data. `replaced` is the newest copy of data that the volume had
+/// before that.
+fn refuse_without_copy(id: &str, replaced: Option<&VolumeCopy>) -> ApiError {
+    let mut message = format!("cannot promote {id}: it has lost its data, and has no copy");
+    let mut hint = format!("`jaco volume restore {id}` starts it on a backup");
+
+    if let Some(VolumeCopy { id: copy, .. }) = replaced {
+        message = format!("{message} of that; the copy {copy} has data that was replaced");
+        hint = format!("{hint}, and with `--copy {copy}` on the replaced data");
+    }
+    refuse(ErrorSubcode::CopyNotPromotable, message, hint)
 }

@@ -37,6 +37,10 @@ impl<'a> TransferPlanner<'a> {
             ));
         };
 
+        if let Some(remark) = newest.reason.as_ref().filter(|_| copy.is_none()) {
+            return Err(refuse_substitute(id, newest, remark));
+        }
+
         let mut transfer = self.plan_reinstatement(id, &newest.id)?;
         if !trash.is_empty() {
             transfer.warnings.push(format!(
@@ -72,11 +76,12 @@ impl<'a> TransferPlanner<'a> {
         let group = self.gather_group(&volumes);
         if let Some(reason) = self.find_obstacle(copy, &group, replaced) {
             let message = format!("cannot restore {} on {}: {reason}", named.id, copy.node);
-            return Err(refuse(
-                ErrorSubcode::TargetUnsuitable,
-                message,
-                suggest_clone(copy, named),
-            ));
+            let hint = if state.is_down(&copy.node) {
+                format!("try again when {} is back", copy.node)
+            } else {
+                suggest_clone(copy, named)
+            };
+            return Err(refuse(ErrorSubcode::TargetUnsuitable, message, hint));
         }
 
         let mut transfer =
@@ -197,6 +202,20 @@ impl<'a> TransferPlanner<'a> {
             refuse_target(state, group, node)
         }
     }
+}
+
+/// Refuses to pass a spare or a copy in the trash off as the volume that was deleted.
+fn refuse_substitute(id: &str, trash: &VolumeCopy, remark: &str) -> ApiError {
+    let time = trash.taken_at.map(|at| format!(", from {at}")).unwrap_or_default();
+    let message = format!(
+        "the trash does not have {id} as it was last used, only other data ({remark}{time})"
+    );
+    let hint = format!(
+        "`jaco volume copies` and `jaco volume backups` may have newer data; \
+         `jaco volume undelete {id} --copy {}` brings this back",
+        trash.id
+    );
+    refuse(ErrorSubcode::CopyNotFound, message, hint)
 }
 
 fn suggest_clone(copy: &VolumeCopy, volume: &VolumeRef) -> String {

@@ -151,7 +151,7 @@ impl TransferReview<'_> {
                 continue;
             }
             let message = format!("{id} has no backup, and would start empty");
-            let hint = match self.state.find_newest_copy(&volume.name) {
+            let hint = match self.state.find_promotable_copy(&volume.name) {
                 Some(copy) => format!("`jaco volume promote {id}` uses the copy on {}", copy.node),
                 None => "if its node comes back, its data stays there as a copy".to_owned(),
             };
@@ -188,12 +188,9 @@ impl TransferReview<'_> {
             return;
         }
 
-        // A copy with another lineage has data that somebody has replaced on purpose.
-        let record = self.state.used_volume(&volume.name).filter(|own| own.confirmed);
-        if let Some(copy) = self.state.find_newest_copy(&volume.name)
+        if let Some(copy) = self.state.find_promotable_copy(&volume.name)
             && copy.role != CopyRole::Diverged
             && !self.state.is_down(&copy.node)
-            && record.is_none_or(|own| own.data_lineage().id == copy.lineages.of(&volume.name).id)
             && let Some(taken_at) = copy.taken_at.filter(|at| *at > backup.taken_at)
         {
             let id = &volume.id;

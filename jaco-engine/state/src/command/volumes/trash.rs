@@ -57,7 +57,8 @@ pub(in crate::command) fn note_deleter(tx: &mut Transaction<'_>, volume: &Volume
     }
 }
 
-/// Marks a volume for removal. The volumes of a node that one entry marks share their trash.
+/// Marks a volume for removal. The volumes of a node that one entry marks share their trash. Spares
+/// get another one, or an undelete would bring them back with the others.
 pub(in crate::command) fn begin_removal(tx: &mut Transaction<'_>, volume: &Volume) {
     let state = tx.view();
     let Some(old) = state.volume_record(&volume.name, volume.node) else { return };
@@ -69,7 +70,8 @@ pub(in crate::command) fn begin_removal(tx: &mut Transaction<'_>, volume: &Volum
         record.key = state.volume_key(old);
         record.disposal.is_purged |= state.preview(&volume.deployment).is_some();
         if !record.disposal.is_purged {
-            let seed = format!("trash {} {} {}", state.index(), volume.node, volume.deployment);
+            let kind = if record.spare { "spares" } else { "trash" };
+            let seed = format!("{kind} {} {} {}", state.index(), volume.node, volume.deployment);
             record.disposal.trash = Some(Digest::of(seed.as_bytes()).short());
         }
     }

@@ -107,14 +107,41 @@ impl State {
         record.confirmed.then_some(record.volume.node)
     }
 
-    /// Returns the newest complete copy of a volume that is not just a step of a transfer.
-    pub fn find_newest_copy(&self, name: &str) -> Option<&VolumeCopy> {
-        let copies = self.copies().filter(|copy| {
+    /// Lists the complete copies of a volume that are not just a step of a transfer.
+    fn list_complete_copies(&self, name: &str) -> impl Iterator<Item = &VolumeCopy> {
+        self.copies().filter(move |copy| {
             matches!(copy.role, CopyRole::Standing | CopyRole::Previous | CopyRole::Diverged)
                 && copy.taken_at.is_some()
                 && copy.find_volume(name).is_some()
-        });
-        copies.max_by_key(|copy| copy.taken_at)
+        })
+    }
+
+    /// Returns the newest complete copy of a volume, which may have data that was replaced since.
+    pub fn find_newest_copy(&self, name: &str) -> Option<&VolumeCopy> {
+        self.list_complete_copies(name).max_by_key(|copy| copy.taken_at)
+    }
+
+    /// Returns the newest copy of the data that a volume had last. What a restore, a rollback or a
+    /// failover has replaced may be newer, but must not come back unless a person names it.
+    pub fn find_promotable_copy(&self, name: &str) -> Option<&VolumeCopy> {
+        let has_last_data = |copy: &&VolumeCopy| {
+            copy.find_volume(name).is_some_and(|volume| !self.is_replaced_data(copy, volume))
+        };
+        self.list_complete_copies(name).filter(has_last_data).max_by_key(|copy| copy.taken_at)
+    }
+
+    fn is_replaced_data(&self, copy: &VolumeCopy, volume: &VolumeRef) -> bool {
+        let name = &volume.name;
+        let last = if self.is_awaited_volume(name) {
+            self.backup_status(name).and_then(|status| status.lineage.clone())
+        } else {
+            self.used_volume(name).filter(|own| own.confirmed).map(VolumeRecord::data_lineage)
+        };
+        let Some(last) = last else { return false };
+
+        // A restored cluster does not know the lineages that have begun since its backup.
+        let copied = copy.lineages.of(name);
+        copied.id != last.id && copied.parent != Some(last.id)
     }
 
     /// Lists the deleted volumes that their node must still move into the trash with this id.

@@ -56,7 +56,8 @@ impl State {
         }
 
         let backed_up_at = self.backup_status(&volume.name).and_then(|status| status.taken_at);
-        if let Some(copy) = self.find_newest_copy(&volume.name)
+        let promotable = self.find_promotable_copy(&volume.name);
+        if let Some(copy) = promotable
             && let Some(taken_at) = copy.taken_at.filter(|at| Some(*at) >= backed_up_at)
             && self.supports(Feature::DataLineage)
         {
@@ -66,6 +67,11 @@ impl State {
         if let Some(taken_at) = backed_up_at {
             let effect = format!("uses the last backup, from {taken_at}");
             remedies.push(Remedy::new(OperatorAction::Restore { volume: id.clone() }, effect));
+        }
+
+        if promotable.is_none() && self.find_newest_copy(&volume.name).is_some() {
+            let effect = "shows its replaced data, which `jaco volume restore --copy` brings back";
+            remedies.push(Remedy::new(OperatorAction::ListCopies, effect));
         }
 
         if found.is_none() {

@@ -12,6 +12,7 @@ mod groups;
 mod hazards;
 mod installations;
 mod losses;
+mod substitutes;
 mod trash;
 
 use std::{fs, path::PathBuf, time::Duration};
