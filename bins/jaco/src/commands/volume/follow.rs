@@ -104,15 +104,28 @@ pub(super) async fn limit_wait<T>(
     })
 }
 
-/// Returns whether a replica has to start on the data of a transfer, and does not run yet.
-fn is_awaited(replica: &ReplicaStatus, transfer: &VolumeTransfer) -> bool {
-    let service = format!("{}/{}", replica.id.deployment, replica.id.service);
-    let is_scheduled_run = replica.tick.is_some();
+/// Lists the replicas that have to start on the data of a transfer, and do not run yet.
+fn list_awaited<'a>(
+    replicas: impl Iterator<Item = &'a ReplicaStatus>,
+    transfer: &VolumeTransfer,
+) -> Vec<&'a ReplicaStatus> {
+    let name_service = |own: &ReplicaStatus| format!("{}/{}", own.id.deployment, own.id.service);
+    let affected = replicas.filter(|replica| {
+        let is_scheduled_run = replica.tick.is_some();
+        !is_scheduled_run && transfer.services.contains(&name_service(replica))
+    });
+    let (mut awaited, mut elsewhere): (Vec<_>, Vec<_>) =
+        affected.partition(|replica| replica.node == transfer.to);
 
-    replica.node == transfer.to
-        && !is_scheduled_run
-        && transfer.services.contains(&service)
-        && !matches!(replica.state, ReplicaState::Running | ReplicaState::Completed)
+    // A replica that has waited for lost data is placed on the target only after the recovery.
+    elsewhere.retain(|replica| {
+        let has_arrived = awaited.iter().any(|own| name_service(own) == name_service(replica));
+        transfer.kind.is_recovery() && replica.state == ReplicaState::Pending && !has_arrived
+    });
+    awaited.append(&mut elsewhere);
+
+    awaited.retain(|own| !matches!(own.state, ReplicaState::Running | ReplicaState::Completed));
+    awaited
 }
 
 fn describe_replica(replica: &ReplicaStatus) -> String {
@@ -129,7 +142,7 @@ pub(super) async fn wait_for_services(
     let query = StatusQuery::default();
     let mut waiting = Vec::new();
     let settled = client.follow(&query, |view| {
-        let awaited: Vec<_> = view.replicas().filter(|r| is_awaited(r, transfer)).collect();
+        let awaited = list_awaited(view.replicas(), transfer);
         waiting = awaited.iter().copied().map(describe_replica).collect();
 
         if awaited.is_empty() || awaited.iter().any(|r| r.state == ReplicaState::Failed) {
