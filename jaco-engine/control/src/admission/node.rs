@@ -21,7 +21,7 @@ const MAX_LABEL_BYTES: usize = 128;
 
 /// The way past replicas that cannot move.
 const FORCE_HINT: &str = "--force abandons them; their volumes stay on the node, \
-    and once it is removed, their services start empty";
+    and once it is removed, their services start empty, or wait for a backup or a copy";
 
 /// Lists why replicas of a node cannot move, one line for each replica.
 #[must_use]

@@ -9,7 +9,7 @@ use jaco_client::{
 use serde::Serialize;
 
 use super::{
-    volumes::{warn_about_copies, warn_about_volumes},
+    volumes::{warn_about_copies, warn_about_trash, warn_about_volumes},
     wait::wait,
 };
 use crate::{
@@ -60,6 +60,8 @@ pub async fn run(
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
+    // The moves take a while, in which the operator can still interrupt the removal.
+    warn_about_trash(&args.node, client, out).await;
     if args.move_data {
         move_data(&args.node, args.to.clone(), client, out).await?;
     }

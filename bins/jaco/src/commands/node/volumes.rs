@@ -1,6 +1,6 @@
 //! Lists the volumes of a node before a command takes the node away from their services.
 
-use std::{fmt::Write as _, time::Duration};
+use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
 
 use jaco_api::model::{CopyRole, NodeName, VolumeDetails, VolumeExposure, VolumeKind, VolumeRef};
 use jaco_client::{Client, Error, ErrorCode};
@@ -78,6 +78,21 @@ pub(super) async fn warn_about_copies(node: &NodeName, client: &Client, out: &Ou
                 VolumeRef::join(&copy.volumes)
             ));
         }
+    }
+}
+
+/// Prints the trash of a node, which cannot be undeleted once the node has left. Never fails.
+pub(super) async fn warn_about_trash(node: &NodeName, client: &Client, out: &Output) {
+    let Ok(Ok(trash)) = tokio::time::timeout(LIST_TIMEOUT, client.trash()).await else { return };
+
+    let own = trash.iter().filter(|copy| copy.node == *node);
+    let volumes = BTreeSet::from_iter(own.flat_map(|copy| &copy.volumes).map(|own| &*own.id));
+    if !volumes.is_empty() {
+        out.warn(&format!(
+            "the trash of {node} has {}, which cannot be undeleted once {node} is removed; \
+             the data stays on the host, and is listed as copies if that joins the cluster",
+            Vec::from_iter(volumes).join(", ")
+        ));
     }
 }
 

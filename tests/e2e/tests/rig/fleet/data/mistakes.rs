@@ -237,6 +237,26 @@ pub(super) fn a_host_that_was_lost_and_removed_keeps_its_rows(
     join_last_host(testbed)?;
     until(Timeout::LONG, "the database", || project.locate("db").map_err(|e| e.to_string()))?;
     assert_eq!(list_sales(testbed, &project)?, "first second third");
+
+    give_up_last_host(testbed, &project)
+}
+
+/// Checks that a removal names the node's trash, and that the promotion waits for the database.
+fn give_up_last_host(testbed: &mut Testbed<'_>, project: &Project) -> Outcome {
+    let jaco = testbed.laptop.clone();
+    jaco.run(&["volume", "clone", "stall/data", "scrap/data", "--to", "node3", WAIT])?;
+    jaco.run(&["delete", "scrap", "--volumes", WAIT])?;
+    until(Timeout::LONG, "a complete copy", || {
+        let copy = find_copy(testbed, "stall/data", "standing").map_err(|e| e.to_string())?;
+        if copy["taken_at"].is_null() { Err(copy.to_string()) } else { Ok(()) }
+    })?;
+
+    crash_last_host(testbed, project)?;
+    let removal = jaco.run(&["node", "remove", "node3", "--force", WAIT])?;
+    assert_mentions(&removal, &["the trash of node3 has", "scrap/data"]);
+
+    jaco.run(&["volume", "promote", "stall/data", WAIT])?;
+    assert!(list_sales(testbed, project)?.starts_with("first second"));
     Ok(())
 }
 
