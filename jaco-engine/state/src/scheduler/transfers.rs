@@ -191,8 +191,13 @@ fn list_copied_volumes<'a>(
     })
 }
 
-/// Returns whether the standing copy of a volume must be updated.
-fn is_copy_due(state: &State, name: &str, interval: Duration, now: Timestamp) -> bool {
+/// Returns whether the standing copy of a volume on `own` must be updated, or made elsewhere.
+fn is_copy_due(state: &State, own: &Node, name: &str, interval: Duration, now: Timestamp) -> bool {
+    // A copy on the node of its volume is lost with it, so it must not wait for its interval.
+    let can_leave = || {
+        let group = state.live_volume(name, &own.name).map(|record| state.owned_group(record));
+        group.is_some_and(|group| choose_copy_node(state, &group, own, now).id != own.id)
+    };
     let is_recent = |copy: &VolumeCopy| {
         let delay = if copy.error.is_some() {
             MAX_RETRY_DELAY.min(interval)
@@ -210,7 +215,7 @@ fn is_copy_due(state: &State, name: &str, interval: Duration, now: Timestamp) ->
     !state
         .copies()
         .filter(|copy| copy.role == CopyRole::Standing && copy.find_volume(name).is_some())
-        .any(is_recent)
+        .any(|copy| is_recent(copy) && !(copy.node == own.name && can_leave()))
 }
 
 /// Returns whether another transfer is in the way of an update of a standing copy.
@@ -242,7 +247,7 @@ fn plan_standing_copy(state: &State, own: &Node, now: Timestamp) -> Option<Volum
     };
 
     list_copied_volumes(state, own)
-        .filter(|(name, interval)| is_copy_due(state, name, *interval, now))
+        .filter(|(name, interval)| is_copy_due(state, own, name, *interval, now))
         .filter_map(|(name, _)| plan(name))
         .find(|update| !is_copy_blocked(state, update))
 }

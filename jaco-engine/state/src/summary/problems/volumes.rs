@@ -25,6 +25,9 @@ const COPY_GRACE: Duration = Duration::from_mins(15);
 const COPY_RETRY_GRACE: Duration = Duration::from_mins(3);
 /// The time for which a failover is reported that has left no diverged copy to remove.
 const UNCOPIED_REPORT_TIME: Duration = Duration::from_hours(24);
+/// The reason why a backup or a copy stays on the node of its volume.
+const NO_OTHER_NODE: &str =
+    "no other node is ready and meets the placement constraints of its services";
 
 pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
     let mut found: Vec<Symptom> = Vec::new();
@@ -42,7 +45,8 @@ pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
         let symptom = check_backup(state, &volume, now)
             .or_else(|| check_standby(state, &volume, copy, now))
             .or_else(|| check_copy(&volume, copy?))
-            .or_else(|| check_place(state, record, now));
+            .or_else(|| check_place(state, record, now))
+            .or_else(|| check_place_of_copy(state, &volume, record));
         let Some(symptom) = symptom else { continue };
 
         // The protection of a volume that no service uses is not urgent.
@@ -136,11 +140,28 @@ fn check_place(state: &State, record: &VolumeRecord, now: Timestamp) -> Option<S
     }
 
     let title = format!("{} has both {} and its only backups", own.name, volume.id);
-    let cause = "no other node is ready and meets the placement constraints of its services";
-    Some(
-        describe_volume(volume, title, status.attempted_at)
-            .with_advice(cause, OperatorAction::ShowProtection),
-    )
+    let symptom = describe_volume(volume, title, status.attempted_at);
+    Some(symptom.with_advice(NO_OTHER_NODE, OperatorAction::ShowProtection))
+}
+
+/// Reports a standing copy that stays on the disk of its volume, although there are other nodes.
+fn check_place_of_copy(
+    state: &State,
+    volume: &VolumeRef,
+    record: &VolumeRecord,
+) -> Option<Symptom> {
+    let own = state.node_name(record.volume.node);
+    let copy = find_newest_copy(state, volume)?;
+    let is_elsewhere = |copy: &VolumeCopy| {
+        copy.role == CopyRole::Standing && copy.node != own && copy.volumes.contains(volume)
+    };
+    if copy.node != own || state.copies().any(is_elsewhere) || state.servers().count() == 1 {
+        return None;
+    }
+
+    let title = format!("{own} has both {} and its standing copy", volume.id);
+    let symptom = describe_volume(volume, title, copy.taken_at?);
+    Some(symptom.with_advice(NO_OTHER_NODE, OperatorAction::ShowProtection))
 }
 
 fn check_copy(volume: &VolumeRef, copy: &VolumeCopy) -> Option<Symptom> {

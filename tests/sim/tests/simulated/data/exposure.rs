@@ -1,7 +1,8 @@
 //! Tests what the cluster says about the loss of hosts, and the backups that it takes because of it.
 
 use jaco_api::model::{
-    BackupTarget, ExpectedLoss, ProtectionLimit, ProtectionStep, RecoverySource, VolumeExposure,
+    Availability, BackupTarget, CopyRole, ExpectedLoss, ProtectionLimit, ProtectionStep,
+    RecoverySource, VolumeExposure,
 };
 use jaco_client::{ErrorCode, MoveOptions, ProtectOptions};
 use jaco_engine::node::MountTable;
@@ -252,4 +253,27 @@ async fn one_call_schedules_all_backups_unless_the_target_does_not_work() {
     assert!(shop.list_backups("shop/data").await[0].repository.starts_with(&path));
     assert!(client.back_up_cluster().await.unwrap().location.contains(&path));
     assert!(client.backup_schedule().await.unwrap().next.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_on_the_node_of_its_volume_is_a_problem_and_leaves_as_soon_as_it_can() {
+    let shop = Shop::start().await;
+    for other in [1, 2].map(host_name) {
+        shop.client().set_availability(&other, Availability::Cordoned, false).await.unwrap();
+    }
+    shop.apply(&database(&["data"]), &json!({"data": {"copy": "12h"}})).await;
+    sleep(Duration::from_secs(90)).await;
+    let problems = format!("{:?}", shop.client().problems().await.unwrap());
+    assert!(problems.contains("a has both shop/data and its standing copy"), "{problems}");
+
+    shop.client().set_availability(&host_name(1), Availability::Active, false).await.unwrap();
+
+    shop.wait_until("the copy on another node", |state| {
+        let standing = state.copies().filter(|copy| copy.role == CopyRole::Standing);
+        standing.map(|copy| (&copy.node, copy.taken_at.is_some())).eq([(&host_name(1), true)])
+    })
+    .await;
+    let problems = shop.client().problems().await.unwrap();
+    let mut failing = problems.iter().filter(|problem| problem.recovered_at.is_none());
+    assert!(!failing.any(|problem| problem.title.contains("has both")), "{problems:?}");
 }
