@@ -122,10 +122,10 @@ impl DeploymentCheck<'_> {
 
         // Many files have no `depends_on`, so a service that went down with its node or its rollout
         // explains the later failures of the others.
-        let latest = deepest.problem.since.after(DETECTION_DELAY);
+        let latest = self.find_first_failure(deepest).after(DETECTION_DELAY);
         let earlier_outage = all.values().find(|other| {
             other.origin.is_some()
-                && other.problem.since <= latest
+                && self.find_first_failure(other) <= latest
                 && self.may_have_caused(other, deepest)
         });
         earlier_outage.unwrap_or(deepest).root()
@@ -147,11 +147,13 @@ impl DeploymentCheck<'_> {
     /// Guesses a cause where the manifest declares no dependency. An effect sends no message, so a
     /// service that broke last week must not be blamed for today's failures.
     fn may_have_caused(&self, cause: &Symptom, effect: &Symptom) -> bool {
-        // A symptom is dated by its latest failure, and its record by the first.
-        let [one, other] = [cause, effect].map(|Symptom { problem, .. }| {
-            self.state.monitoring().find_open(&problem.id).unwrap_or(problem).since
-        });
+        let [one, other] = [cause, effect].map(|symptom| self.find_first_failure(symptom));
         cause.is_outage() && one.max(other).since(one.min(other)) <= MAX_EFFECT_DELAY
+    }
+
+    /// A symptom is dated by its latest failure, and its record by the first.
+    fn find_first_failure(&self, Symptom { problem, .. }: &Symptom) -> Timestamp {
+        self.state.monitoring().find_open(&problem.id).unwrap_or(problem).since
     }
 
     /// Follows `depends_on` and sidecars for as long as they lead to services that are down.

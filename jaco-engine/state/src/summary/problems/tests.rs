@@ -366,19 +366,42 @@ fn an_old_outage_explains_failing_requests_only_if_their_service_depends_on_it()
     }
 }
 
+/// Returns a cluster in which `wiki/web` runs on `a`, and `wiki/db` on `b`.
+fn with_wiki_on_both_nodes() -> Watch {
+    let mut watch = Watch::new();
+    let db = || ("db", stateful(1, "data"), "db");
+    watch.world.node_availability("a", Availability::Cordoned, false);
+    watch.world.deploy("wiki", &[db()]);
+    watch.settle();
+    watch.world.node_availability("a", Availability::Active, false);
+    watch.world.node_availability("b", Availability::Cordoned, false);
+    watch.world.deploy("wiki", &[db(), ("web", service(1), "web")]);
+    watch.settle();
+    watch
+}
+
+#[test]
+fn a_lost_node_does_not_explain_a_crash_loop_that_began_earlier() {
+    let mut watch = with_wiki_on_both_nodes();
+    for crash in 0..6 {
+        if crash == 3 {
+            watch.world.node_condition("b", NodeCondition::Down);
+            watch.world.settle(&[]);
+        }
+        watch.world.enter("wiki.web.1", ReplicaState::Degraded, "exited with code 1");
+        watch.pass(5);
+        watch.world.enter("wiki.web.1", ReplicaState::Starting, "");
+        watch.pass(15);
+    }
+
+    let failing = watch.list_failing();
+    assert!(failing.iter().any(|title| title == "wiki/web keeps crashing"), "{:?}", watch.list());
+}
+
 #[test]
 fn a_lost_node_explains_only_the_failures_that_follow_it_soon() {
     for (seconds_between, problems) in [(20, 1), (400, 2)] {
-        let mut watch = Watch::new();
-        let db = || ("db", stateful(1, "data"), "db");
-        watch.world.node_availability("a", Availability::Cordoned, false);
-        watch.world.deploy("wiki", &[db()]);
-        watch.settle();
-        watch.world.node_availability("a", Availability::Active, false);
-        watch.world.node_availability("b", Availability::Cordoned, false);
-        watch.world.deploy("wiki", &[db(), ("web", service(1), "web")]);
-        watch.settle();
-
+        let mut watch = with_wiki_on_both_nodes();
         watch.world.node_condition("b", NodeCondition::Down);
         watch.settle();
         watch.pass(seconds_between);
