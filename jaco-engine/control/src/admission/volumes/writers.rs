@@ -16,6 +16,7 @@ pub(crate) fn data_warnings(state: &State, command: &Command) -> Vec<Diagnostic>
         Command::RollbackDeployment(rollback) => {
             let Some(to) = rollback.to else { return Vec::new() };
             let mut warnings = warn_about_downgrades(state, &rollback.deployment, to);
+            warnings.extend(warn_about_stops(state, &rollback.deployment, to));
             warnings.extend(warn_about_lasting_rules(state, &rollback.deployment, to));
             warnings
         }
@@ -87,6 +88,28 @@ fn warn_about_downgrades(state: &State, deployment: &DeploymentName, to: u64) ->
             ),
         };
         Some(Diagnostic::of_data(message, Some(hint.to_owned())))
+    };
+    present.services.iter().filter_map(warn).collect()
+}
+
+/// Names the services that a rollback stops. Stopping a service creates a revision, so the previous
+/// one is not always the previous version.
+fn warn_about_stops(state: &State, deployment: &DeploymentName, to: u64) -> Vec<Diagnostic> {
+    let Some((present, restored)) =
+        state.active_revision(deployment).zip(state.stored_revision(deployment, to))
+    else {
+        return Vec::new();
+    };
+    let is_stopped = |own: &StoredService| own.schedule.replicas == 0 && !own.schedule.is_global();
+
+    let warn = |(service, now): (&ServiceName, &StoredService)| {
+        let old = restored.services.get(service)?;
+        let message =
+            format!("the rollback stops {service}, because revision {to} has no replicas of it");
+        let hint = format!(
+            "`jaco history {deployment}` lists the revisions, and `--to` selects another one"
+        );
+        (is_stopped(old) && !is_stopped(now)).then(|| Diagnostic::of_data(message, Some(hint)))
     };
     present.services.iter().filter_map(warn).collect()
 }

@@ -160,3 +160,19 @@ async fn no_setting_starts_a_second_database_server() {
     saving["services"]["saver"] = json!({"image": "app:1", "volumes_from": ["db"]});
     try_apply(&saving).await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_names_the_services_that_it_stops() {
+    let shop = Shop::with(&database(&["data"]), &json!({})).await;
+    for replicas in [0, 1] {
+        let counts = [("db".parse().unwrap(), replicas)].into();
+        shop.client().scale(&name("shop"), &counts).await.unwrap();
+        shop.settle().await;
+    }
+
+    let (_, warnings) =
+        shop.client().rollback_with_warnings(&name("shop"), None, &[]).await.unwrap();
+
+    let messages = Vec::from_iter(warnings.iter().map(|warning| warning.message.as_str()));
+    assert_eq!(messages, ["the rollback stops db, because revision 2 has no replicas of it"]);
+}
