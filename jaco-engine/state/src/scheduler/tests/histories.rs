@@ -269,8 +269,14 @@ impl Machines {
         let Some(planned) = world.planned("shop", "web") else { return Ok(()) };
         let shop = name("shop");
         let web = name("web");
-        let present = state.replicas_of_service(&shop, &web);
-        let present = present.filter(|r| r.intent == Intent::Run).count();
+        let runs = |id: &ReplicaId| state.replica(id).is_some_and(|r| r.intent == Intent::Run);
+        let staying = state.replicas_of_service(&shop, &web).filter(|r| runs(&r.id));
+        // One plan may drop a lost replica as surplus, and then give up a reachable one by force.
+        let given_up = before.replicas_of_service(&shop, &web).filter(|r| {
+            let node = before.node(r.node).filter(|n| n.condition.holds_replicas());
+            r.intent == Intent::Run && !runs(&r.id) && node.is_some_and(|n| n.gives_up_replicas())
+        });
+        let present = staying.count() + given_up.count();
         if planned.schedule.is_global() || present >= planned.schedule.replicas as usize {
             return Ok(());
         }
