@@ -93,6 +93,18 @@ fn take_lock(file: &File) -> io::Result<LockOwner> {
     }
 }
 
+/// Keeps other upgrades of this host out until it is dropped.
+#[derive(Debug)]
+pub(super) struct UpgradeLock(File);
+
+impl Drop for UpgradeLock {
+    fn drop(&mut self) {
+        // Closing the file is not enough while a process that is being started shares it. If this
+        // fails, the lock still ends with the last descriptor.
+        let _ = self.0.unlock();
+    }
+}
+
 /// The directory `upgrade` in the data directory.
 #[derive(Debug, Clone)]
 pub(crate) struct UpgradeState {
@@ -104,9 +116,8 @@ impl UpgradeState {
         Self { directory: data_dir.join("upgrade") }
     }
 
-    /// Keeps other upgrades of this host out while the returned file is open. Waits for the daemon, which has the lock for a
-    /// moment when it ends what an upgrade has left.
-    pub(super) async fn lock(&self, if_busy: IfBusy) -> Result<File, UpgradeError> {
+    /// Takes the lock. Waits for the daemon, which has it for a moment when it ends what an upgrade has left.
+    pub(super) async fn lock(&self, if_busy: IfBusy) -> Result<UpgradeLock, UpgradeError> {
         let path = self.directory.join("lock");
         let created = jaco_durable::create_private_directory(&self.directory);
         created.map_err(UpgradeError::file("create", &self.directory))?;
@@ -116,7 +127,7 @@ impl UpgradeState {
         let deadline = Instant::now() + LOCK_TIMEOUT;
         loop {
             match take_lock(&file).map_err(UpgradeError::file("lock", &path))? {
-                LockOwner::This => return Ok(file),
+                LockOwner::This => return Ok(UpgradeLock(file)),
                 LockOwner::Upgrade if if_busy == IfBusy::Fail => return Err(UpgradeError::Busy),
                 _ if Instant::now() >= deadline => return Err(UpgradeError::Busy),
                 _ => tokio::time::sleep(POLL_INTERVAL).await,
@@ -194,7 +205,7 @@ mod tests {
         let state = UpgradeState::new(dir.path());
         let upgrade = state.lock(IfBusy::Fail).await.unwrap();
         assert!(matches!(state.lock(IfBusy::Fail).await, Err(UpgradeError::Busy)));
-        upgrade.unlock().unwrap();
+        drop(upgrade);
 
         let daemon = File::open(dir.path().join("upgrade/lock")).unwrap();
         daemon.lock_shared().unwrap();
@@ -202,6 +213,18 @@ mod tests {
         let (locked, ()) = tokio::join!(biased; state.lock(IfBusy::Fail), release);
         let _lock = locked.unwrap();
         assert!(matches!(daemon.try_lock_shared(), Err(TryLockError::WouldBlock)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_lock_ends_although_its_file_is_still_shared() {
+        let dir = tempfile::tempdir().unwrap();
+        let state = UpgradeState::new(dir.path());
+        let lock = state.lock(IfBusy::Fail).await.unwrap();
+        let _inherited = lock.0.try_clone().unwrap();
+
+        drop(lock);
+
+        state.lock(IfBusy::Fail).await.unwrap();
     }
 
     #[tokio::test(start_paused = true)]
