@@ -1,3 +1,6 @@
+mod messages;
+mod routes;
+
 use std::time::Duration;
 
 use jaco_model::model::{
@@ -259,113 +262,6 @@ fn an_automatic_rollback_blames_the_failed_revision_and_advises_no_other() {
     assert_eq!(watch.list(), []);
 }
 
-fn plain_route(domain: &str) -> RouteDefinition {
-    RouteDefinition::new(domain, "/", name("web"), 80).with_tls(TlsMode::Off)
-}
-
-#[test]
-fn an_automatic_rollback_that_removes_a_password_says_so_until_the_next_apply() {
-    let mut watch = Watch::new();
-    let mut route = plain_route("shop.example");
-    watch.world.deploy_with("shop", &[("web", service(1), "v1")], vec![route.clone()]);
-    watch.settle();
-
-    route.options.basic_auth.insert("ann".to_owned(), sealed(b"secret"));
-    watch.world.deploy_with("shop", &[("web", service(1), "bad")], vec![route.clone()]);
-    watch.world.settle(&["bad"]);
-    let replica =
-        watch.world.state().replicas().find(|own| own.revision == 3).unwrap().id.to_string();
-    watch.world.enter(&replica, ReplicaState::Failed, "exited with code 1");
-    watch.settle();
-    watch.world.pass_time(Span::secs(2 * 86_400));
-
-    let [problem] = &watch.list()[..] else { panic!("{:?}", watch.list()) };
-    assert_eq!(problem.title, "Revision 3 of shop was rolled back, and so were its guards");
-    let lost = "shop.example/ (guards: no HTTPS; basic_auth ann → none)";
-    assert!(problem.cause.ends_with(lost), "{}", problem.cause);
-
-    watch.world.deploy_with("shop", &[("web", service(1), "v1")], vec![route]);
-    watch.settle();
-    assert_eq!(watch.list(), []);
-}
-
-/// Returns a cluster in which `shop` authenticates the clients of `wiki`.
-fn with_authenticated_wiki() -> Watch {
-    let mut watch = Watch::new();
-    let mut route = plain_route("wiki.example");
-    route.options.auth = Some(ForwardAuth {
-        deployment: Some(name("shop")),
-        service: name("web"),
-        port: 80,
-        path: "/".to_owned(),
-        copy_headers: Vec::new(),
-        except: Vec::new(),
-    });
-    watch.world.deploy_with("wiki", &[("web", service(1), "v1")], vec![route]);
-    watch.settle();
-    assert_eq!(watch.list(), []);
-    watch
-}
-
-#[test]
-fn a_route_is_down_while_its_authentication_service_is_not_meant_to_run() {
-    let shop = || name("shop");
-    let scale = ScaleDeployment { deployment: shop(), replicas: [(name("web"), 0)].into() };
-    let stop = SetStopped { deployment: shop(), stopped: true };
-    let delete = DeleteDeployment { deployment: shop(), volumes: false };
-    for (command, cause) in [
-        (Command::HoldDeployment(stop), "shop/web is stopped"),
-        (Command::ScaleDeployment(scale), "shop/web is scaled to zero"),
-        (Command::DeleteDeployment(delete), "shop/web does not exist"),
-    ] {
-        let mut watch = with_authenticated_wiki();
-        watch.world.command(command);
-        watch.settle();
-        watch.pass(70);
-
-        let [problem] = &watch.list()[..] else { panic!("{:?}", watch.list()) };
-        assert!(problem.is_critical && problem.cause.contains(cause), "{problem:?}");
-        assert_eq!(watch.list_messages("ops"), ["+ wiki.example cannot authenticate its clients"]);
-    }
-}
-
-#[test]
-fn a_route_is_an_effect_of_the_outage_of_its_authentication_service() {
-    let mut watch = with_authenticated_wiki();
-    watch.fail_check(WEB);
-    watch.pass(70);
-
-    let [problem] = &watch.list()[..] else { panic!("{:?}", watch.list()) };
-    assert_eq!(problem.title, "shop/web is unhealthy");
-    assert_eq!(problem.effects, ["wiki.example cannot authenticate its clients"]);
-}
-
-#[test]
-fn an_old_outage_explains_failing_requests_only_if_their_service_depends_on_it() {
-    for (seconds_between, is_declared, messages) in
-        [(70, false, 1), (400, false, 2), (400, true, 1)]
-    {
-        let mut watch = Watch::new();
-        let mut web = service(1);
-        if is_declared {
-            web.depends_on.insert(name("worker"), DependencyCondition::Started);
-        }
-        let services = [("web", web, "web"), ("worker", service(1), "worker")];
-        watch.world.deploy_with("wiki", &services, vec![plain_route("wiki.example")]);
-        watch.settle();
-        watch.fail_check("wiki.worker.1");
-        watch.pass(seconds_between);
-
-        let failure = EntranceFailure::Errors { failed: 9, all: 10 };
-        let failing = FailingEntrance { since: watch.world.now(), failure };
-        let change = ProblemChange::SetEntrance("route/wiki.example".to_owned(), Some(failing));
-        watch.world.command(UpdateMonitoring::Track(vec![change]).into());
-        watch.pass(70);
-
-        assert_eq!(watch.list_messages("ops").len(), messages, "{:?}", watch.list());
-    }
-}
-
 /// Returns a cluster in which `wiki/web` runs on `a`, and `wiki/db` on `b`.
 fn with_wiki_on_both_nodes() -> Watch {
     let mut watch = Watch::new();
@@ -413,19 +309,6 @@ fn a_lost_node_explains_only_the_failures_that_follow_it_soon() {
 }
 
 #[test]
-fn a_certificate_that_is_never_ordered_is_a_problem() {
-    let mut watch = Watch::new();
-    let route = plain_route("shop.example").with_tls(TlsMode::Auto);
-    watch.world.deploy_with("shop", &[("web", service(1), "v1")], vec![route]);
-    watch.settle();
-    assert_eq!(watch.list(), []);
-
-    watch.world.pass_time(Span::secs(600));
-    let title = "shop.example has no certificate, and is served over plain HTTP";
-    assert_eq!(watch.list_failing(), [title]);
-}
-
-#[test]
 fn a_restart_does_not_take_the_advice_to_roll_back_away() {
     let mut watch = Watch::new();
     watch.deploy("shop", "v2");
@@ -444,50 +327,6 @@ fn a_restart_does_not_take_the_advice_to_roll_back_away() {
 }
 
 #[test]
-fn each_target_gets_only_what_it_has_asked_for() {
-    let mut watch = Watch::new();
-    watch.add_target("blog", |filter| filter.deployments = vec!["blog*".to_owned()]);
-    watch.add_target("pager", |filter| filter.critical_only = true);
-    watch.add_target("chat", |filter| filter.deploys = true);
-    watch.world.deploy("blog", &[("web", service(2), "v1")]);
-    watch.settle();
-
-    watch.fail_check(WEB);
-    watch.fail_check("blog.web.1");
-    watch.pass(70);
-
-    let blog = "+ blog/web is unhealthy";
-    let shop = "+ shop/web is unhealthy";
-    assert_eq!(watch.list_messages("ops"), [blog, shop]);
-    assert_eq!(watch.list_messages("blog"), [blog]);
-    assert_eq!(watch.list_messages("pager"), [shop]);
-    assert_eq!(watch.list_messages("chat"), ["deployed", blog, shop]);
-
-    // The pager hears of the blog when it becomes critical, and the others not again.
-    watch.fail_check("blog.web.2");
-    watch.pass(5);
-    assert_eq!(watch.list_messages("pager"), [shop, blog]);
-    assert_eq!(watch.list_messages("ops").len(), 2);
-}
-
-#[test]
-fn a_silenced_problem_stays_listed_and_is_announced_when_the_silence_ends() {
-    let mut watch = Watch::new();
-    watch.fail_check(WEB);
-    let until = watch.world.now().after(Duration::from_secs(200));
-    watch
-        .world
-        .command(UpdateMonitoring::Silence("service/shop/web".to_owned(), Some(until)).into());
-
-    watch.pass(190);
-    assert_eq!(watch.list()[0].silenced_until, Some(until));
-    assert_eq!(watch.list_messages("ops"), [""; 0]);
-
-    watch.pass(20);
-    assert_eq!(watch.list_messages("ops"), ["+ shop/web is unhealthy"]);
-}
-
-#[test]
 fn a_forgotten_maintenance_mode_is_a_problem() {
     let mut watch = Watch::new();
     watch.world.command(UpdateMode::Maintain(name("shop"), Some(Vec::new())).into());
@@ -496,57 +335,6 @@ fn a_forgotten_maintenance_mode_is_a_problem() {
 
     watch.world.pass_time(Span::secs(200));
     assert_eq!(watch.list()[0].command, "jaco maintenance shop off");
-}
-
-#[test]
-fn a_route_and_its_service_are_explained_with_their_maintenance() {
-    let mut world = World::with_current_version(&["a"]);
-    let route = RouteDefinition::new("shop.example", "/", name("web"), 80);
-    world.deploy_with("shop", &[("web", service(1), "v1"), ("db", service(1), "v1")], vec![route]);
-    world.command(UpdateMode::Maintain(name("shop"), Some(Vec::new())).into());
-
-    let is_mentioned = |subject| {
-        let found = explain(world.state(), subject, &[], world.now(), |_| true);
-        found[0].state.contains("maintenance")
-    };
-    let subjects = ["shop", "shop.example", "shop/web", "shop/db"];
-    assert_eq!(subjects.map(is_mentioned), [true, true, true, false]);
-}
-
-#[test]
-fn services_that_wait_for_a_drained_node_send_one_message() {
-    let mut watch = Watch::new();
-    for deployment in ["blog", "wiki"] {
-        watch.world.node_availability("b", Availability::Cordoned, false);
-        watch.world.deploy(deployment, &[("db", stateful(1, deployment), "db")]);
-        watch.settle();
-    }
-    watch.world.node_availability("b", Availability::Active, false);
-    watch.pass(600);
-
-    let began = watch.world.now();
-    watch.world.node_availability("a", Availability::Draining, true);
-    watch.settle();
-    watch.pass(70);
-
-    assert_eq!(watch.list_messages("ops"), ["+ a is drained, and services wait for it"]);
-    let problem = &watch.list()[0];
-    assert!(problem.since >= began && problem.effects.len() == 2, "{problem:?}");
-    assert_eq!(problem.command, "jaco node uncordon a");
-}
-
-#[test]
-fn a_cluster_with_an_older_node_gets_messages_but_no_records() {
-    let mut watch = Watch::new();
-    watch.world.set_node("b", |node| "0.1.2".clone_into(&mut node.facts.version));
-    watch.world.node_condition("b", NodeCondition::Down);
-    watch.pass(70);
-    assert!(watch.world.state().monitoring().open.is_empty());
-
-    watch.world.node_condition("b", NodeCondition::Ready);
-    watch.settle();
-    watch.pass(70);
-    assert_eq!(watch.list_messages("ops"), ["+ b is down", "- b is down"]);
 }
 
 #[test]
