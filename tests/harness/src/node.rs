@@ -212,6 +212,8 @@ impl Node {
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("JACO_")) {
             command.env_remove(name);
         }
+        // This setting is meant for the compiler, and would let the daemon use huge pages.
+        command.env_remove("MALLOC_CONF");
         command
             .env("JACO_CONFIG", &self.config)
             .env("RUST_BACKTRACE", "1")
