@@ -102,7 +102,7 @@ impl State {
     }
 
     /// Lists the copies and backups that have an earlier instant of a volume's present data.
-    fn list_recovery_points(&self, record: &VolumeRecord) -> Vec<RecoveryPoint> {
+    pub(crate) fn list_recovery_points(&self, record: &VolumeRecord) -> Vec<RecoveryPoint> {
         let name = &record.volume.name;
         let lineage = record.data_lineage().id;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    CopyRole, ExpectedLoss, NodeName, OperatorAction, ProblemKind, ProblemSubject, Remedy,
-    Timestamp, Timetable, TransferKind, VolumeCopy, VolumeRef,
+    CopyRole, ExpectedLoss, NodeName, OperatorAction, ProblemKind, ProblemSubject, RecoverySource,
+    Remedy, Timestamp, Timetable, TransferKind, VolumeCopy, VolumeRef,
 };
 
 use super::{Symptom, nodes::identify_outage};
@@ -38,9 +38,8 @@ pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
     records.sort_by_cached_key(|(volume, _)| state.rank_volume(volume));
 
     for (volume, record) in records {
-        let copy = state.copies().find(|copy| {
-            copy.role == CopyRole::Standing && copy.find_volume(&volume.name).is_some()
-        });
+        // There are two while the copy changes its node.
+        let copy = list_standing_copies(state, &volume).min_by_key(|copy| copy.error.is_none());
 
         let symptom = check_backup(state, &volume, now)
             .or_else(|| check_standby(state, &volume, copy, now))
@@ -67,6 +66,15 @@ pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
 
     found.extend(check_failovers(state, now));
     found
+}
+
+fn list_standing_copies<'a>(
+    state: &'a State,
+    volume: &'a VolumeRef,
+) -> impl Iterator<Item = &'a VolumeCopy> {
+    state
+        .copies()
+        .filter(|copy| copy.role == CopyRole::Standing && copy.find_volume(&volume.name).is_some())
 }
 
 pub(super) fn check_drills(state: &State) -> impl Iterator<Item = Symptom> {
@@ -151,16 +159,18 @@ fn check_place_of_copy(
     record: &VolumeRecord,
 ) -> Option<Symptom> {
     let own = state.node_name(record.volume.node);
-    let copy = find_newest_copy(state, volume)?;
-    let is_elsewhere = |copy: &VolumeCopy| {
-        copy.role == CopyRole::Standing && copy.node != own && copy.volumes.contains(volume)
-    };
-    if copy.node != own || state.copies().any(is_elsewhere) || state.servers().count() == 1 {
+    let mut points = state.list_recovery_points(record);
+    points.retain(|point| point.source == RecoverySource::Copy);
+    let survives = points.iter().any(|point| point.node.as_ref() != Some(&own));
+
+    // If a successor fails, that is reported instead.
+    let is_leaving = list_standing_copies(state, volume).any(|copy| copy.taken_at.is_none());
+    if survives || is_leaving || state.servers().count() == 1 {
         return None;
     }
 
     let title = format!("{own} has both {} and its standing copy", volume.id);
-    let symptom = describe_volume(volume, title, copy.taken_at?);
+    let symptom = describe_volume(volume, title, points.first()?.taken_at);
     Some(symptom.with_advice(NO_OTHER_NODE, OperatorAction::ShowProtection))
 }
 
@@ -277,3 +287,6 @@ fn describe_failover(
         .affecting([&main.deployment]);
     Some(Symptom { is_correction, ..symptom })
 }
+
+#[cfg(test)]
+mod tests;

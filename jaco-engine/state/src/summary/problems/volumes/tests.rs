@@ -1,0 +1,31 @@
+use super::*;
+use crate::testing::{
+    rows::{NOW, VolumeRows},
+    world::{World, name, stateful},
+};
+
+fn list_titles(rows: &VolumeRows) -> Vec<String> {
+    check_volumes(&rows.state, NOW).into_iter().map(|symptom| symptom.problem.title).collect()
+}
+
+#[test]
+fn a_copy_on_the_node_of_its_volume_is_reported_until_a_successor_protects_it() {
+    let mut world = World::with_current_version(&["a", "b"]);
+    world.deploy("shop", &[("db", stateful(1, "jaco_shop_data"), "v1")]);
+    world.settle(&[]);
+    let mut rows = VolumeRows::from_world(&world);
+    rows.put_volume("data", |_| {});
+    rows.put_copy("first", CopyRole::Standing, &["data"], None);
+    rows.edit_copy("first", |copy| copy.node = name("a"));
+    assert_eq!(list_titles(&rows), ["a has both shop/data and its standing copy"]);
+
+    rows.put_copy("second", CopyRole::Standing, &["data"], None);
+    rows.edit_copy("second", |copy| {
+        copy.taken_at = None;
+        copy.error = Some("the disk is full".to_owned());
+    });
+    assert_eq!(list_titles(&rows), ["The copy of shop/data has failed"]);
+
+    rows.put_copy("second", CopyRole::Standing, &["data"], None);
+    assert_eq!(list_titles(&rows), [""; 0]);
+}
