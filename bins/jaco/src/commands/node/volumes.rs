@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
 
-use jaco_api::model::{CopyRole, NodeName, VolumeDetails, VolumeExposure, VolumeKind, VolumeRef};
+use jaco_api::model::{
+    CopyRole, NodeName, VolumeCopy, VolumeDetails, VolumeExposure, VolumeKind, VolumeRef,
+};
 use jaco_client::{Client, Error, ErrorCode};
 
 use crate::{
@@ -25,23 +27,18 @@ pub(super) async fn warn_about_volumes(
     let recorded = match list(node, false, client).await {
         Ok(volumes) if volumes.is_empty() => return,
         Ok(volumes) => volumes,
-        // The request that follows reports an unreachable cluster.
-        Err(Error::Connect { .. } | Error::NoServer { .. }) => return,
-        Err(error) if error.code() == Some(ErrorCode::VersionMismatch) => return,
         Err(error) => {
-            let text = format!(
-                "cannot list the volumes of {node}: {}\n{consequence}",
-                one_line(&error.to_string())
-            );
-            return out.warn(Printable::from_lines(&text));
+            if let Some(failure) = describe_failure(&format!("the volumes of {node}"), &error) {
+                out.warn(Printable::from_lines(&format!("{failure}\n{consequence}")));
+            }
+            return;
         }
     };
 
     // Measuring needs the node. If it does not respond, the volumes are listed without sizes.
     let volumes = list(node, true, client).await.unwrap_or(recorded);
     // Nodes before 0.1.3 cannot tell what would be lost.
-    let exposure = tokio::time::timeout(LIST_TIMEOUT, client.exposure()).await;
-    let exposure = exposure.ok().and_then(Result::ok).unwrap_or_default();
+    let exposure = limit_time(client.exposure()).await.unwrap_or_default();
 
     let noun = if volumes.len() == 1 { "volume" } else { "volumes" };
     let mut text = format!("{node} has {} {noun}:\n", volumes.len());
@@ -64,9 +61,8 @@ pub(super) async fn warn_about_volumes(
 
 /// Prints the copies on a node that may have data which exists nowhere else. Never fails.
 pub(super) async fn warn_about_copies(node: &NodeName, client: &Client, out: &Output) {
-    let Ok(Ok(copies)) = tokio::time::timeout(LIST_TIMEOUT, client.volume_copies()).await else {
-        return;
-    };
+    let subject = format!("the copies on {node}");
+    let copies = list_or_warn(&subject, client.volume_copies(), out).await;
 
     for copy in copies.iter().filter(|copy| copy.node == *node) {
         if matches!(copy.role, CopyRole::Previous | CopyRole::Diverged) {
@@ -83,7 +79,7 @@ pub(super) async fn warn_about_copies(node: &NodeName, client: &Client, out: &Ou
 
 /// Prints the trash of a node, which cannot be undeleted once the node has left. Never fails.
 pub(super) async fn warn_about_trash(node: &NodeName, client: &Client, out: &Output) {
-    let Ok(Ok(trash)) = tokio::time::timeout(LIST_TIMEOUT, client.trash()).await else { return };
+    let trash = list_or_warn(&format!("the trash of {node}"), client.trash(), out).await;
 
     let own = trash.iter().filter(|copy| copy.node == *node);
     let volumes = BTreeSet::from_iter(own.flat_map(|copy| &copy.volumes).map(|own| &*own.id));
@@ -101,8 +97,50 @@ async fn list(
     measure: bool,
     client: &Client,
 ) -> Result<Vec<VolumeDetails>, Error> {
-    let response = tokio::time::timeout(LIST_TIMEOUT, client.volume_details(measure)).await;
-    let mut volumes = response.map_err(|_| Error::Timeout { after: LIST_TIMEOUT })??;
+    let mut volumes = limit_time(client.volume_details(measure)).await?;
     volumes.retain(|volume| volume.summary.node == *node && volume.kind != VolumeKind::Network);
     Ok(volumes)
+}
+
+/// Returns the listed copies, or says that they are unknown. Silence would mean that there are none.
+async fn list_or_warn(
+    subject: &str,
+    request: impl Future<Output = Result<Vec<VolumeCopy>, Error>>,
+    out: &Output,
+) -> Vec<VolumeCopy> {
+    let response = limit_time(request).await;
+    if let Some(failure) = response.as_ref().err().and_then(|e| describe_failure(subject, e)) {
+        out.warn(&failure);
+    }
+    response.unwrap_or_default()
+}
+
+/// Returns the warning for a list that has failed, unless it needs none.
+fn describe_failure(subject: &str, error: &Error) -> Option<String> {
+    // The request that follows reports an unreachable cluster.
+    let is_unreachable = matches!(error, Error::Connect { .. } | Error::NoServer { .. });
+    let is_too_old = error.code() == Some(ErrorCode::VersionMismatch);
+    if is_unreachable || is_too_old {
+        return None;
+    }
+    Some(format!("cannot list {subject}: {}", one_line(&error.to_string())))
+}
+
+async fn limit_time<T>(request: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    let response = tokio::time::timeout(LIST_TIMEOUT, request).await;
+    response.unwrap_or(Err(Error::Timeout { after: LIST_TIMEOUT }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_that_takes_too_long_is_a_warning() {
+        let error = Error::Timeout { after: LIST_TIMEOUT };
+
+        let warning = describe_failure("the trash of node-b", &error).unwrap();
+
+        assert!(warning.starts_with("cannot list the trash of node-b: "), "{warning}");
+    }
 }
