@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use jaco_api::model::{
-    CopyRole, DeploymentName, VolumeDetails, VolumeOrigin, VolumeState, VolumeSummary,
+    CopyRole, DeploymentName, VolumeDetails, VolumeKind, VolumeOrigin, VolumeState, VolumeSummary,
     transferred_volume_name, volume_location,
 };
 use jaco_client::{Client, Goal};
@@ -70,7 +70,17 @@ pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result
     let adopted = volumes.iter().filter(|volume| volume.origin == VolumeOrigin::Adopted);
     let adopted: BTreeSet<_> = adopted.map(|volume| &volume.summary.name).collect();
     let names = deleted.volumes.iter().filter(|name| args.volumes || !adopted.contains(name));
-    let names = Vec::from_iter(names.map(|name| name_own_volume(name, &volumes))).join(", ");
+    let is_on_server = |name: &&String| {
+        let is_named = |volume: &VolumeDetails| volume.summary.name == **name;
+        uses_trash && volumes.iter().any(|own| is_named(own) && own.kind == VolumeKind::Network)
+    };
+    let (on_servers, names): (Vec<_>, Vec<_>) = names.partition(is_on_server);
+    let [on_servers, names] = [on_servers, names].map(|names| {
+        Vec::from_iter(names.iter().map(|name| name_own_volume(name, &volumes))).join(", ")
+    });
+    if !on_servers.is_empty() {
+        out.say(&format!("Network volumes are removed; their servers keep the data: {on_servers}"));
+    }
     if !names.is_empty() {
         out.say(&if uses_trash {
             format!(

@@ -196,6 +196,18 @@ async fn delete_does_not_suggest_a_flag_that_leaves_adopted_volumes() {
 }
 
 #[tokio::test]
+async fn delete_promises_no_trash_for_a_network_volume() {
+    let fake = shop();
+    let share = pb::VolumeSummary { kind: "network".into(), ..volume("data", &["shop/db"]) };
+    fake.edit(|t| t.volumes = vec![share]);
+
+    let text = jaco(&fake, &["delete", "shop", "--volumes"]).await;
+
+    assert!(text.contains("their servers keep the data: jaco_shop_data"), "{text}");
+    assert!(!text.contains("trash"), "{text}");
+}
+
+#[tokio::test]
 async fn transfers_say_what_they_do() {
     let fake = shop_with_volumes();
     let mut text = String::new();
