@@ -60,7 +60,8 @@ impl Default for DiskOptions {
     fn default() -> Self {
         Self {
             segment_bytes: 8 << 20,
-            cache_bytes: 4 << 20,
+            // Most entries have a few hundred bytes. Only a member that catches up needs old ones.
+            cache_bytes: 512 << 10,
             #[cfg(test)]
             room: None,
         }
