@@ -51,8 +51,10 @@ pub(super) fn render_trash(visit: &Visit, trash: &[VolumeCopy]) -> Markup {
 
 fn list_deleted(visit: &Visit, copy: &VolumeCopy) -> Option<[Markup; 5]> {
     let author = copy.deleted_by.as_ref().map(|identity| format!("by {identity}"));
+    let remark = copy.reason.as_ref().map(|reason| format!("Not as it was last used: {reason}"));
+    let remark = remark.filter(|_| !copy.was_in_use);
     Some([
-        plain(VolumeRef::join(&copy.volumes)),
+        html! { (VolumeRef::join(&copy.volumes)) (note(remark)) },
         plain(&copy.node),
         html! { (time(visit.now, copy.attempted_at)) (note(author)) },
         html! { @if let Some(at) = copy.expires_at { (time(visit.now, at)) } },

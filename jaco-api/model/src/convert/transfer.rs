@@ -210,6 +210,8 @@ impl From<VolumeCopy> for pb::VolumeCopy {
             deleted_by: v.deleted_by.map(|identity| identity.to_string()),
             reason: v.reason,
             lineages: write_lineages(v.lineages),
+            last_lineages: write_lineages(v.last_lineages),
+            was_in_use: v.was_in_use,
         }
     }
 }
@@ -232,6 +234,8 @@ impl TryFrom<pb::VolumeCopy> for VolumeCopy {
             deleted_by: m.deleted_by.map(|identity| parse("deleted_by", &identity)).transpose()?,
             reason: m.reason,
             lineages: read_lineages(m.lineages)?,
+            last_lineages: read_lineages(m.last_lineages)?,
+            was_in_use: m.was_in_use,
         })
     }
 }

@@ -89,6 +89,26 @@ impl WriteLedger {
         chain.any(|own| own == write)
     }
 
+    /// Checks a promotion of data that ends with `last`, and that was set aside at a time. If the
+    /// volume has acknowledged a write since then, that write must follow from this data.
+    pub(super) fn check_promoted(
+        &self,
+        volume: &str,
+        last: Write,
+        set_aside_at: Timestamp,
+    ) -> Result<(), Violation> {
+        let newest = self.expected.get(volume).and_then(|expected| expected.last);
+        let is_later =
+            |write: &Write| self.acknowledged_at.get(write).is_some_and(|at| *at > set_aside_at);
+        match newest.filter(is_later) {
+            Some(newest) if !self.descends_from(newest, last) => Err(Violation {
+                invariant: "a promotion does not bring back replaced data",
+                what: format!("{volume} gets {last:?}, which {newest:?} does not follow from"),
+            }),
+            _ => Ok(()),
+        }
+    }
+
     pub(super) fn set_time(&mut self, write: Write, at: Timestamp) {
         self.acknowledged_at.insert(write, at);
     }

@@ -27,7 +27,7 @@ pub struct UndeleteArgs {
 fn list_meant(args: &UndeleteArgs, trash: &[VolumeCopy]) -> Vec<VolumeId> {
     // A volume of which only a spare or a copy is left is refused, and must not hold up the others.
     let mut entries = Vec::from_iter(trash.iter().rev());
-    entries.sort_by_key(|copy| copy.reason.is_some());
+    entries.sort_by_key(|copy| !copy.was_in_use);
 
     let mut ids = Vec::new();
     for copy in entries {

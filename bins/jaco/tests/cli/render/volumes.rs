@@ -161,10 +161,48 @@ async fn a_node_is_removed_even_if_its_volumes_cannot_be_listed() {
 }
 
 #[tokio::test]
+async fn a_refused_volume_does_not_hold_up_the_others_of_an_undelete() {
+    let put_in_trash = |key: &str, was_in_use| {
+        let pb::VolumeSummary { id, name, deployment, node, .. } = volume(key, &[]);
+        pb::VolumeCopy {
+            id: key.into(),
+            role: "trash".into(),
+            consistency: "stop".into(),
+            node,
+            volumes: vec![pb::VolumeRef { id, name, deployment }],
+            was_in_use,
+            ..Default::default()
+        }
+    };
+    // The fake refuses every volume that it does not list.
+    let fake = shop_with_volumes();
+    fake.edit_transfers(|t| {
+        t.trash = vec![put_in_trash("old", true), put_in_trash("spare", false)]
+    });
+
+    let text = jaco(&fake, &["volume", "undelete", "shop"]).await;
+
+    assert!(text.starts_with("[exit 1]") && text.contains("shop/spare"), "{text}");
+    assert!(text.contains("Undeleted shop/old on node-b"), "{text}");
+}
+
+#[tokio::test]
 async fn delete_says_which_volumes_it_leaves() {
     let fake = shop_with_volumes();
     insta::assert_snapshot!("delete", jaco(&fake, &["delete", "shop", "--volumes"]).await);
     assert!(!jaco(&fake, &["delete", "blog", "--volumes"]).await.contains("are kept"));
+}
+
+#[tokio::test]
+async fn delete_promises_no_trash_for_a_network_volume() {
+    let fake = shop();
+    let share = pb::VolumeSummary { kind: "network".into(), ..volume("data", &["shop/db"]) };
+    fake.edit(|t| t.volumes = vec![share]);
+
+    let text = jaco(&fake, &["delete", "shop", "--volumes"]).await;
+
+    assert!(text.contains("their servers keep the data: jaco_shop_data"), "{text}");
+    assert!(!text.contains("trash"), "{text}");
 }
 
 #[tokio::test]
@@ -193,18 +231,6 @@ async fn delete_does_not_suggest_a_flag_that_leaves_adopted_volumes() {
     let text = jaco(&fake, &["delete", "shop"]).await;
     assert!(text.contains("shop/data") && text.contains("`jaco volume remove"), "{text}");
     assert!(!text.contains("--volumes"), "{text}");
-}
-
-#[tokio::test]
-async fn delete_promises_no_trash_for_a_network_volume() {
-    let fake = shop();
-    let share = pb::VolumeSummary { kind: "network".into(), ..volume("data", &["shop/db"]) };
-    fake.edit(|t| t.volumes = vec![share]);
-
-    let text = jaco(&fake, &["delete", "shop", "--volumes"]).await;
-
-    assert!(text.contains("their servers keep the data: jaco_shop_data"), "{text}");
-    assert!(!text.contains("trash"), "{text}");
 }
 
 #[tokio::test]

@@ -414,6 +414,16 @@ pub struct VolumeCopy {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Lineages::is_empty")]
     pub lineages: Lineages,
+    /// The lineages that its volumes had when the cluster dropped their records. They still tell
+    /// whether it has the last data, or what that had replaced.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub last_lineages: Lineages,
+    /// True for trash that has its volumes as they were last used, rather than spares or an earlier
+    /// copy.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub was_in_use: bool,
     /// The facts that decide whether services may start on a standing copy.
     #[doc(hidden)]
     #[serde(skip)]
@@ -439,6 +449,8 @@ impl VolumeCopy {
             deleted_by: None,
             standby: StandbyStatus::default(),
             lineages: Lineages::default(),
+            last_lineages: Lineages::default(),
+            was_in_use: false,
         }
     }
 

@@ -12627,6 +12627,15 @@ pub struct VolumeCopy {
     pub deleted_by: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "14")]
     pub standby: ::core::option::Option<StandbyStatus>,
+    /// Trash that has its volumes as they were last used, rather than spares or an earlier copy.
+    #[prost(bool, tag = "15")]
+    pub was_in_use: bool,
+    /// What its volumes had when the cluster dropped their records, by name. Only nodes should read it.
+    #[prost(btree_map = "string, message", tag = "16")]
+    pub last_lineages: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        Lineage,
+    >,
 }
 /// The facts that decide whether services may start on a standing copy. Only nodes should read them.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

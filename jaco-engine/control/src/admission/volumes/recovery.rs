@@ -2,10 +2,10 @@
 
 use jaco_api::{
     error::{ApiError, ErrorSubcode},
-    model::{CopyRole, Feature, NodeCondition, Timestamp, VolumeCopy, VolumeTransfer},
+    model::{CopyRole, Feature, NodeCondition, Timestamp, VolumeCopy, VolumeRef, VolumeTransfer},
 };
 
-use super::transfers::{NodeOption, TransferPlanner, permit_volumes, refuse};
+use super::transfers::{NodeOption, TransferPlanner, find_copied, permit_volumes, refuse};
 use crate::{
     scheduler::{backups, failover::plan_failover},
     state::StorageCondition,
@@ -44,7 +44,7 @@ impl<'a> TransferPlanner<'a> {
         now: Timestamp,
     ) -> Result<VolumeTransfer, ApiError> {
         let state = self.state;
-        if let Some(copy) = self.find_copy_of_lost(id) {
+        if let Some(copy) = self.find_copy_of_lost(id)? {
             let mut transfer = self.plan_reinstatement(id, &copy.id)?;
             transfer.reason = copy.taken_at.map(|at| format!("its data is from {at}"));
             if let Some(reason) = &copy.reason {
@@ -58,7 +58,7 @@ impl<'a> TransferPlanner<'a> {
         if record.condition == StorageCondition::Missing
             || state.is_awaited_volume(&record.volume.name)
         {
-            return Err(refuse_without_copy(id, state.find_newest_copy(&record.volume.name)));
+            return Err(refuse_without_copy(id, None));
         }
         let has_lost_engine = state.supports(Feature::StandbyStatus)
             && state
@@ -95,15 +95,24 @@ impl<'a> TransferPlanner<'a> {
     }
 
     /// Returns the newest copy of a volume that is missing or was given up. There is no node to
-    /// fence then, so its promotion is a restore.
-    fn find_copy_of_lost(&self, id: &str) -> Option<&'a VolumeCopy> {
+    /// fence then, so its promotion is a restore. Fails if all its copies have other data.
+    fn find_copy_of_lost(&self, id: &str) -> Result<Option<&'a VolumeCopy>, ApiError> {
         let state = self.state;
-        let copy = state.find_promotable_copy(id)?;
-        let name = &copy.find_volume(id)?.name;
+        let Some(newest) = state.find_newest_copy(id) else { return Ok(None) };
+        let Some(VolumeRef { name, .. }) = newest.find_volume(id) else { return Ok(None) };
 
         let is_lost = state.find_placeholder(name).is_some()
             || state.used_volume(name).is_none_or(|own| own.condition == StorageCondition::Missing);
-        (is_lost && state.supports(Feature::DataLineage)).then_some(copy)
+        if !is_lost || !state.supports(Feature::DataLineage) {
+            return Ok(None);
+        }
+        if let Some(promotable) = state.find_promotable_copy(name) {
+            return Ok(Some(promotable));
+        }
+
+        // The refusal names the copy, so the caller must be allowed to see it.
+        let (replaced, _) = find_copied(state, self.who, &newest.id, id)?;
+        Err(refuse_without_copy(id, Some(replaced)))
     }
 }
 

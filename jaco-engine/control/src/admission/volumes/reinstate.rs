@@ -27,8 +27,7 @@ impl<'a> TransferPlanner<'a> {
         let mut trash = list_trash(self.state, self.who);
         trash.retain(|own| own.find_volume(id).is_some() && copy.is_none_or(|copy| copy == own.id));
 
-        // Trash with a remark was a spare or a copy, and not the volume in use.
-        trash.sort_by_key(|own| own.reason.is_none());
+        trash.sort_by_key(|own| own.was_in_use);
         let Some(newest) = trash.pop() else {
             return Err(refuse(
                 ErrorSubcode::CopyNotFound,
@@ -37,8 +36,8 @@ impl<'a> TransferPlanner<'a> {
             ));
         };
 
-        if let Some(remark) = newest.reason.as_ref().filter(|_| copy.is_none()) {
-            return Err(refuse_substitute(id, newest, remark));
+        if !newest.was_in_use && copy.is_none() {
+            return Err(refuse_substitute(id, newest));
         }
 
         let mut transfer = self.plan_reinstatement(id, &newest.id)?;
@@ -205,7 +204,8 @@ impl<'a> TransferPlanner<'a> {
 }
 
 /// Refuses to pass a spare or a copy in the trash off as the volume that was deleted.
-fn refuse_substitute(id: &str, trash: &VolumeCopy, remark: &str) -> ApiError {
+fn refuse_substitute(id: &str, trash: &VolumeCopy) -> ApiError {
+    let remark = trash.reason.as_deref().unwrap_or("a copy");
     let time = trash.taken_at.map(|at| format!(", from {at}")).unwrap_or_default();
     let message = format!(
         "the trash does not have {id} as it was last used, only other data ({remark}{time})"

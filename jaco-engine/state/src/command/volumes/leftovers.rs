@@ -18,6 +18,7 @@ pub(in crate::command) fn remove_volume(tx: &mut Transaction<'_>, name: &str, no
         return;
     }
 
+    remember_last_lineage(tx, &old);
     if old.volume.removing {
         tx.remove_backup_status(name);
         if old.disposal.trash.is_some() {
@@ -34,6 +35,19 @@ pub(in crate::command) fn remove_volume(tx: &mut Transaction<'_>, name: &str, no
 
 fn list_lasting_copies(tx: &Transaction<'_>, name: &str) -> Vec<VolumeCopy> {
     tx.select_copies(|copy| copy.is_listed() && copy.find_volume(name).is_some())
+}
+
+/// Lets the copies of a volume know which data it had last. Only its row has known that so far.
+fn remember_last_lineage(tx: &mut Transaction<'_>, old: &VolumeRecord) {
+    if !old.confirmed || !tx.view().supports(Feature::DataLineage) {
+        return;
+    }
+
+    let name = &old.volume.name;
+    for mut copy in list_lasting_copies(tx, name) {
+        copy.last_lineages.0.insert(name.clone(), old.data_lineage());
+        tx.put_copy(copy);
+    }
 }
 
 /// Takes a deleted volume out of its standing copies. Its previous data goes to the trash, and what
@@ -58,6 +72,7 @@ fn delete_copies(tx: &mut Transaction<'_>, deleted: &VolumeRecord) {
 
         copy.volumes.retain(|volume| volume.name != *name);
         copy.lineages.0.remove(name);
+        copy.last_lineages.0.remove(name);
         if copy.volumes.is_empty() {
             tx.discard_copy(&copy.id, DeletionCause::VolumeDeleted);
         } else {

@@ -126,7 +126,6 @@ impl RecordTrash {
         trash.attempted_at = tx.at();
         trash.expires_at = Some(tx.at().after(RETENTION_TIME));
 
-        let mut has_used_volume = false;
         for record in state.volumes_bound_for(&self.id) {
             let name = &record.volume.name;
             let is_moved = self.moved.contains(name);
@@ -134,7 +133,7 @@ impl RecordTrash {
                 trash.volumes.push(state.volume_ref(record));
                 trash.lineages.0.insert(name.clone(), record.data_lineage());
                 trash.deleted_by.clone_from(&record.disposal.deleted_by);
-                has_used_volume |= !record.spare;
+                trash.was_in_use |= !record.spare;
             }
             let is_saved = is_moved && record.has_data();
             if !record.spare && !is_saved {
@@ -143,7 +142,7 @@ impl RecordTrash {
             edit_disposal(tx, &record.volume, |disposal| disposal.trash = None);
         }
 
-        if !has_used_volume {
+        if !trash.was_in_use {
             trash.reason = Some("it was a spare".to_owned());
         }
         if !trash.volumes.is_empty() {

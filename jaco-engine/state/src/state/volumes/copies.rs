@@ -1,8 +1,10 @@
 //! Reads the copies of volumes, and judges what their loss would cost.
 
+use std::iter;
+
 use jaco_model::model::{
-    CopyRole, DeletionCause, Feature, NodeId, NodeName, TransferPhase, VolumeCopy, VolumeRef,
-    VolumeTransfer,
+    CopyRole, DeletionCause, Feature, Lineage, NodeId, NodeName, TransferPhase, VolumeCopy,
+    VolumeRef, VolumeTransfer,
 };
 
 use super::VolumeRecord;
@@ -124,24 +126,40 @@ impl State {
     /// Returns the newest copy of the data that a volume had last. What a restore, a rollback or a
     /// failover has replaced may be newer, but must not come back unless a person names it.
     pub fn find_promotable_copy(&self, name: &str) -> Option<&VolumeCopy> {
-        let has_last_data = |copy: &&VolumeCopy| {
-            copy.find_volume(name).is_some_and(|volume| !self.is_replaced_data(copy, volume))
+        let last = self.find_last_lineage(name);
+        let has_last_data = |copy: &&VolumeCopy| match &last {
+            Some(last) => self.continues_lineage(copy, name, last),
+            None => copy.role != CopyRole::Diverged,
         };
         self.list_complete_copies(name).filter(has_last_data).max_by_key(|copy| copy.taken_at)
     }
 
-    fn is_replaced_data(&self, copy: &VolumeCopy, volume: &VolumeRef) -> bool {
-        let name = &volume.name;
-        let last = if self.is_awaited_volume(name) {
-            self.backup_status(name).and_then(|status| status.lineage.clone())
-        } else {
-            self.used_volume(name).filter(|own| own.confirmed).map(VolumeRecord::data_lineage)
-        };
-        let Some(last) = last else { return false };
+    /// Returns the lineage that a volume has, or had last. It is unknown if hosts have brought all
+    /// its copies from another cluster.
+    fn find_last_lineage(&self, name: &str) -> Option<Lineage> {
+        if self.is_awaited_volume(name) {
+            return self.backup_status(name)?.lineage.clone();
+        }
+        match self.used_volume(name) {
+            Some(record) if record.confirmed => Some(record.data_lineage()),
+            _ => self
+                .list_complete_copies(name)
+                .find_map(|own| own.last_lineages.0.get(name).cloned()),
+        }
+    }
 
-        // A restored cluster does not know the lineages that have begun since its backup.
+    /// Returns whether a volume in a copy has a lineage, or a descendant of it. A restored cluster
+    /// knows the lineages that have begun since its backup only from the copies that it finds.
+    fn continues_lineage(&self, copy: &VolumeCopy, name: &str, ancestor: &Lineage) -> bool {
+        let known = Vec::from_iter(self.copies().filter_map(|other| other.lineages.0.get(name)));
         let copied = copy.lineages.of(name);
-        copied.id != last.id && copied.parent != Some(last.id)
+        let find_parent = |child: &&Lineage| {
+            known.iter().copied().find(|other| child.parent.as_ref() == Some(&other.id))
+        };
+
+        // Lineages are read from disks, so they may form a cycle.
+        let mut line = iter::successors(Some(&copied), find_parent).take(known.len() + 1);
+        line.any(|own| own.id == ancestor.id || own.parent.as_ref() == Some(&ancestor.id))
     }
 
     /// Lists the deleted volumes that their node must still move into the trash with this id.
@@ -155,3 +173,6 @@ impl State {
         self.tombstones.iter().map(|(_, row)| &**row).filter(move |row| row.node == *node)
     }
 }
+
+#[cfg(test)]
+mod tests;

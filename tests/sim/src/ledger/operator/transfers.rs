@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::stream;
 use jaco_api::model::{
-    Hazard, TransferKind, TransferPhase, VolumeDetails, VolumeState, VolumeTransfer,
+    CopyRole, Hazard, TransferKind, TransferPhase, VolumeDetails, VolumeState, VolumeTransfer,
 };
 use jaco_client::{
     CloneOptions, Error, ForgetVolumeOptions, ImportOptions, MoveOptions, PromoteOptions,
@@ -318,7 +318,14 @@ impl Operator {
         let state = self.site.state();
         let mut volumes = self.list_volumes().await;
         volumes.retain(|volume| state.is_down(&volume.summary.node));
-        let Some(volume) = self.choose(volumes) else { return Ok(Attempt::Skipped) };
+        if let Some(volume) = self.choose(volumes) {
+            return self.promote(&volume.id).await;
+        }
+
+        // Volumes that were deleted, forgotten or given up may have left copies.
+        let copied = state.copies().filter(|copy| copy.is_listed()).flat_map(|copy| &copy.volumes);
+        let lost = copied.filter(|own| state.used_volume(&own.name).is_none_or(|r| !r.has_data()));
+        let Some(volume) = self.choose(lost) else { return Ok(Attempt::Skipped) };
         self.promote(&volume.id).await
     }
 
@@ -326,11 +333,27 @@ impl Operator {
         self.note(format_args!("promote {volume}"));
         let started =
             self.site.client().volume(volume).start_promotion(&PromoteOptions::new()).await;
+        if let Ok(started) = &started {
+            self.check_promotion(volume, started.accepted())?;
+        }
 
         let volumes = started.iter().flat_map(|started| &started.accepted().volumes);
         let installs = volumes.map(|volume| (volume.id.clone(), None)).collect();
         self.follow(started, installs).await?;
         Ok(Attempt::Made)
+    }
+
+    /// Checks the data of a promotion that does not use a standing copy.
+    fn check_promotion(&self, volume: &str, promotion: &VolumeTransfer) -> Checked<()> {
+        let state = self.site.state();
+        if let Some(copy) = state.copy(&promotion.copy)
+            && copy.role != CopyRole::Standing
+            && let Some(copied) = copy.find_volume(volume)
+            && let Some(last) = files::read(&self.site.locate_in_copy(copy, &copied.name)).pop()
+        {
+            self.writes.check_promoted(volume, last, copy.attempted_at)?;
+        }
+        Ok(())
     }
 
     pub(super) async fn remove_copy(&mut self) -> Checked {

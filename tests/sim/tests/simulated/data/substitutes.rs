@@ -1,7 +1,9 @@
 //! Tests that no command passes other data off as the volume that was asked for.
 
 use jaco_api::model::VolumeState;
-use jaco_client::{MoveOptions, PromoteOptions, RemoveVolumeOptions, UndeleteOptions};
+use jaco_client::{
+    ForgetVolumeOptions, MoveOptions, PromoteOptions, RemoveVolumeOptions, UndeleteOptions,
+};
 use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
 
 use super::*;
@@ -82,6 +84,39 @@ async fn replaced_data_is_not_promoted_after_a_forced_removal() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn replaced_data_is_not_promoted_after_its_volume_is_forgotten() {
+    let (shop, rejected) = Shop::with_rejected_copy().await;
+    shop.delete(false).await;
+    let data = shop.volume("shop/data");
+    data.forget(&ForgetVolumeOptions::new()).await.unwrap();
+
+    let promotion = data.start_promotion(&PromoteOptions::new()).await;
+
+    let refusal = format!("{:?}", promotion.unwrap_err());
+    assert!(refusal.contains(&format!("--copy {}", rejected.id)), "{refusal}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_trash_of_a_host_that_returns_can_be_restored() {
+    let compose = database(&["data"]);
+    let mut shop = Shop::with(&compose, &json!({})).await;
+    shop.write("shop/data", "deleted");
+    let node = shop.node_of("shop/data");
+    shop.delete(true).await;
+    shop.lose(&node).await;
+    shop.give_up(&node).await;
+    shop.join(&node).await;
+    shop.wait_until("the copy", |state| state.copies().count() == 1).await;
+
+    let found = shop.find_copy_with("deleted").await;
+    let options = RestoreOptions::new().with_copy(found.copy_id());
+    shop.finish(shop.volume("shop/data").start_restore(&options).await).await;
+    shop.apply(&compose, &json!({})).await;
+
+    assert_eq!(shop.read("shop/data"), "deleted");
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_place_of_lost_data_is_not_listed_as_a_volume_in_use() {
     let mut shop = Shop::with(&database(&["data"]), &json!({})).await;
     shop.back_up("shop/data").await;
@@ -116,4 +151,5 @@ async fn a_spare_does_not_share_the_trash_of_a_volume_that_was_in_use() {
     let trash = shop.client().trash().await.unwrap();
     let spare = trash.iter().find(|own| own.node == "b" && own.find_volume("shop/data").is_some());
     assert_eq!(spare.unwrap().reason.as_deref(), Some("it was a spare"), "{trash:#?}");
+    assert!(!spare.unwrap().was_in_use);
 }

@@ -1,6 +1,6 @@
 //! Tests that a rollback with data undoes an update, whatever has happened since.
 
-use jaco_client::MoveOptions;
+use jaco_client::{ForgetVolumeOptions, MoveOptions, PromoteOptions};
 use jaco_sim::updates::DAMAGE;
 
 use super::*;
@@ -29,6 +29,26 @@ async fn a_damaged_database_is_one_problem_and_gets_every_row_back() {
     assert_contains(&done.set_aside[&"shop/data".into()], &kept.id);
     let file = shop.site.locate_copy(&kept.node, &kept.id).join("jaco_shop_data/rows");
     assert_eq!(fs::read_to_string(file).unwrap(), DAMAGE);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_promotion_does_not_bring_back_the_damaged_database() {
+    let mut shop = Shop::start(json!({})).await;
+    shop.publish_harmful(DATABASE);
+    shop.update().await;
+    let done = shop.roll_back().await;
+    shop.client().delete(&shop.shop, false).await.unwrap();
+    let is_deleted = |own: &UpdateSite| own.site.state().deployment(&own.shop).is_none();
+    assert!(shop.wait_until(is_deleted).await, "{}", shop.explain());
+    let data = shop.client().volume("shop/data");
+    data.forget(&ForgetVolumeOptions::new()).await.unwrap();
+
+    let refusal = data.start_promotion(&PromoteOptions::new()).await.unwrap_err();
+
+    let copies = shop.client().volume_copies().await.unwrap();
+    let damaged = copies.iter().find(|copy| copy.find_volume("shop/data").is_some()).unwrap();
+    assert_contains(&done.set_aside[&"shop/data".into()], &damaged.id);
+    assert_contains(&format!("{refusal:?}"), &format!("--copy {}", damaged.id));
 }
 
 #[tokio::test(start_paused = true)]

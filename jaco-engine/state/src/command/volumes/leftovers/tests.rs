@@ -1,4 +1,9 @@
-use jaco_model::model::CopyRole::{Diverged, Previous, Standing, Trash};
+use std::sync::Arc;
+
+use jaco_model::model::{
+    CopyRole::{Diverged, Previous, Standing, Trash},
+    Lineage,
+};
 
 use super::*;
 use crate::testing::rows::{SOON, SOURCE, VolumeRows, volume};
@@ -72,5 +77,27 @@ fn the_copies_of_replaced_data_expire_only_if_that_data_is_at_hand() {
             detach_standing_copies(tx, &volume("data").name, former);
         });
         assert_eq!(described, expected, "{former:?}");
+    }
+}
+
+#[test]
+fn the_copies_of_a_volume_without_a_row_still_tell_which_data_came_last() {
+    let data = volume("data").name;
+    let restored = Lineage::inherited(&data).fork("restore", SOON, None);
+
+    for is_deleted in [false, true] {
+        let mut rows = VolumeRows::new();
+        rows.put_volume("data", |record| {
+            record.lineage = Some(restored.clone());
+            Arc::make_mut(&mut record.volume).removing = is_deleted;
+        });
+        rows.put_copy("last", Previous, &["data"], None);
+        rows.edit_copy("last", |copy| copy.lineages.0.extend([(data.clone(), restored.clone())]));
+        rows.put_copy("replaced", Previous, &["data"], None);
+        rows.edit_copy("replaced", |copy| copy.taken_at = Some(SOON));
+
+        rows.change(remove_data);
+
+        assert_eq!(rows.state.find_promotable_copy(&data).unwrap().id, "last");
     }
 }
