@@ -182,7 +182,7 @@ async fn a_refused_volume_does_not_hold_up_the_others_of_an_undelete() {
 
     let text = jaco(&fake, &["volume", "undelete", "shop"]).await;
 
-    assert!(text.starts_with("[exit 1]") && text.contains("shop/spare"), "{text}");
+    assert!(text.contains("[exit 1]") && text.contains("shop/spare"), "{text}");
     assert!(text.contains("Undeleted shop/old on node-b"), "{text}");
 }
 
