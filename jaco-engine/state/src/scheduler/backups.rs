@@ -1,8 +1,8 @@
 //! Plans backups of volumes, and decides when they are due.
 
 use jaco_model::model::{
-    Feature, Node, ReplicaState, Timestamp, Timetable, TransferKind, VolumeBackupStatus, VolumeRef,
-    VolumeTransfer,
+    Feature, Node, Replica, ReplicaState, Timestamp, Timetable, TransferKind, VolumeBackupStatus,
+    VolumeRef, VolumeTransfer,
 };
 
 use super::transfers::{MAX_RETRY_DELAY, choose_copy_node};
@@ -97,7 +97,20 @@ fn find_next_time(
 
     // The newest backup has vanished or is damaged.
     let is_gone = status.taken_at.is_some() && find_coverage(status).is_none();
-    if status.error.is_none() && (is_gone || has_better_place(state, record, status, own, now)) {
+    // A rollback with data, an adoption or a restored copy has replaced the data in it.
+    let is_of_other_data =
+        find_coverage(status).is_some_and(|covered| covered.lineage != record.data_lineage().id);
+    let is_ready = || {
+        let mut users = list_users(state, volume, own).peekable();
+        // A dump needs a running database.
+        let can_begin = users.peek().is_some() || !policy.is_dump;
+        can_begin && !users.any(|replica| is_starting(state, replica))
+    };
+
+    let is_needed = is_gone
+        || (is_of_other_data && is_ready())
+        || has_better_place(state, record, status, own, now);
+    if status.error.is_none() && is_needed {
         return Some(now);
     }
 
@@ -141,17 +154,25 @@ fn find_first_time(
     own: &Node,
     now: Timestamp,
 ) -> Option<Timestamp> {
-    let mut users =
-        state.replicas_on(own.id).filter(|replica| state.mounts_volume(replica, &volume.name));
-    let is_starting = users.any(|replica| {
-        let is_outdated = !state.is_current(replica) && replica.tick.is_none();
-        is_outdated
-            || matches!(
-                replica.observed.state,
-                ReplicaState::Pending | ReplicaState::Pulling | ReplicaState::Starting
-            )
-    });
-
+    let must_wait = list_users(state, volume, own).any(|replica| is_starting(state, replica));
     let applied_at = state.active_revision(&volume.deployment)?.at;
-    Some(if is_starting { applied_at.after(MAX_RETRY_DELAY) } else { now })
+    Some(if must_wait { applied_at.after(MAX_RETRY_DELAY) } else { now })
+}
+
+fn list_users<'a>(
+    state: &'a State,
+    volume: &'a VolumeRef,
+    own: &'a Node,
+) -> impl Iterator<Item = &'a Replica> {
+    let replicas = state.replicas_on(own.id).map(|replica| &**replica);
+    replicas.filter(|replica| state.mounts_volume(replica, &volume.name))
+}
+
+fn is_starting(state: &State, replica: &Replica) -> bool {
+    let is_outdated = !state.is_current(replica) && replica.tick.is_none();
+    is_outdated
+        || matches!(
+            replica.observed.state,
+            ReplicaState::Pending | ReplicaState::Pulling | ReplicaState::Starting
+        )
 }

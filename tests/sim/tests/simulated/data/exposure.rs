@@ -122,6 +122,23 @@ async fn restored_data_is_protected_by_the_backup_from_which_it_has_come() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_scheduled_backup_follows_data_that_no_backup_has() {
+    let shop = Shop::with(&database(&["data"]), &nightly()).await;
+    shop.write("shop/data", "before the move");
+    shop.finish(shop.volume("shop/data").start_move(&MoveOptions::new()).await).await;
+    let previous = shop.find_copy_with("before the move").await;
+    shop.write("shop/data", "rejected");
+    let rejected = shop.back_up("shop/data").await;
+
+    let options = RestoreOptions::new().with_copy(previous.copy_id());
+    shop.finish(shop.volume("shop/data").start_restore(&options).await).await;
+    shop.settle().await;
+
+    let loss = assess(&shop, "shop/data").await.if_node_lost;
+    assert!(loss.recovery_point().is_some_and(|own| own.taken_at > rejected.taken_at), "{loss:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_new_target_makes_every_scheduled_backup_due() {
     let shop = Shop::with(&database(&["data"]), &nightly()).await;
     let target = tempfile::tempdir().unwrap();
