@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use jaco_api::{
     error::{ApiError, ErrorSubcode},
-    model::{Lineage, VolumeBackup},
+    model::{Lineage, Timestamp, VolumeBackup},
 };
 
 use super::transfers::refuse;
@@ -60,6 +60,19 @@ impl<'a> BackupHistory<'a> {
     pub(crate) fn find_newest(&self, current: Option<&Lineage>) -> Option<&'a VolumeBackup> {
         let related = current.and_then(|data| self.backups.iter().rfind(|b| self.is_of(b, data)));
         related.or(self.backups.last()).copied()
+    }
+
+    /// Returns whether a backup has writes that were set aside in favour of the `current` data. A
+    /// backup that is newer than the `recorded` one may be of data that a restored cluster has
+    /// yet to learn of.
+    pub(crate) fn is_replaced(
+        &self,
+        backup: &VolumeBackup,
+        current: &Lineage,
+        recorded: Option<Timestamp>,
+    ) -> bool {
+        let is_other = self.find_lineage(backup).is_some_and(|own| own.id != current.id);
+        is_other && backup.taken_at > current.began_at && Some(backup.taken_at) <= recorded
     }
 
     /// Checks that a backup is not just of a volume that has recently begun empty in place of the

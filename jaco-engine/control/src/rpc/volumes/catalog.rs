@@ -156,19 +156,10 @@ fn choose_among(
         return Err(refuse(ErrorSubcode::BackupUnavailable, message));
     }
 
-    let mut warning = None;
-    let backup = match (query.backup, query.at) {
-        (Some(prefix), _) => history.find(prefix)?,
-        (None, Some(_)) => newest,
-        (None, None) => {
-            let current = find_current(state, &name);
-            let chosen = history.find_newest(current.as_ref()).unwrap_or(newest);
-            warning = history.check_namesake(chosen)?;
-            if current.is_some_and(|data| !history.is_of(chosen, &data)) {
-                warning = Some(format!("the backup is of another volume that had the name {id}"));
-            }
-            chosen
-        }
+    let (backup, warning) = match (query.backup, query.at) {
+        (Some(prefix), _) => (history.find(prefix)?, None),
+        (None, Some(_)) => (*newest, None),
+        (None, None) => choose_default(state, &history, newest, recorded)?,
     };
 
     if backup.is_dump && !query.is_dump && !state.supports(Feature::ApplicationRecovery) {
@@ -180,6 +171,43 @@ fn choose_among(
     permit_volumes(state, who, backup.volumes.iter().map(|stored| &stored.volume))?;
     let volume_name = backup.find_volume(id).map_or(&name, |stored| &stored.volume.name).clone();
     Ok(ChosenBackup { backup: backup.clone(), volume_name, warning })
+}
+
+/// Chooses the backup for a request that names neither one nor a time, and says what speaks against
+/// it. `recorded` is the time of the newest backup that the state knows.
+fn choose_default<'a>(
+    state: &State,
+    history: &BackupHistory<'a>,
+    newest: &'a VolumeBackup,
+    recorded: Option<Timestamp>,
+) -> Result<(&'a VolumeBackup, Option<String>), ApiError> {
+    let BackupHistory { id, name, .. } = history;
+    let Some(current) = find_current(state, name) else {
+        return Ok((newest, history.check_namesake(newest)?));
+    };
+    let is_replaced = |backup: &VolumeBackup| history.is_replaced(backup, &current, recorded);
+    let mut backups = history.backups.iter().copied();
+    let own = backups.rfind(|backup| history.is_of(backup, &current) && !is_replaced(backup));
+
+    // A recovery continues the lost data. Whoever restores a volume that is at hand may be undoing
+    // an earlier restore, and gets the newest backup, as in 0.1.2.
+    let is_lost = state.backup_status(name).is_some_and(|own| state.has_lost_data(&own.volume));
+    let related = history.find_newest(Some(&current));
+    let chosen = own.filter(|_| is_lost).or(related).unwrap_or(newest);
+    let namesake = history.check_namesake(chosen)?;
+
+    let warning = if !history.is_of(chosen, &current) {
+        Some(format!("the backup is of another volume that had the name {id}"))
+    } else if is_replaced(chosen) {
+        let other = own.map(|own| format!("; `--at {}` takes one without them", own.taken_at));
+        let other = other.unwrap_or_default();
+        Some(format!("the backup has writes that were later set aside from {id}{other}"))
+    } else if chosen.id != newest.id {
+        Some(format!("a newer backup of {id} has other data; `--at {}` takes it", newest.taken_at))
+    } else {
+        namesake
+    };
+    Ok((chosen, warning))
 }
 
 /// Returns the data that a volume has, or for which its services wait.

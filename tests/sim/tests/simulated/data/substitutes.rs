@@ -22,6 +22,19 @@ impl Shop {
         let rejected = shop.find_copy_with("rejected").await;
         (shop, rejected)
     }
+
+    /// Returns a database that has returned to an older backup than the one with rejected data.
+    async fn with_rejected_backup() -> Self {
+        let shop = Self::with(&database(&["data"]), &json!({})).await;
+        shop.write("shop/data", "good");
+        let good = shop.back_up("shop/data").await;
+        shop.write("shop/data", "rejected");
+        shop.back_up("shop/data").await;
+
+        let options = RestoreOptions::new().with_latest_time(good.taken_at);
+        shop.finish(shop.volume("shop/data").start_restore(&options).await).await;
+        shop
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -94,6 +107,32 @@ async fn replaced_data_is_not_promoted_after_its_volume_is_forgotten() {
 
     let refusal = format!("{:?}", promotion.unwrap_err());
     assert!(refusal.contains(&format!("--copy {}", rejected.id)), "{refusal}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recovery_skips_the_backups_of_replaced_data() {
+    let mut shop = Shop::with_rejected_backup().await;
+    shop.lose(&shop.node_of("shop/data")).await;
+
+    let started = shop.volume("shop/data").start_restore(&RestoreOptions::new()).await.unwrap();
+    let warnings = started.accepted().warnings.join("\n");
+    started.wait().await.unwrap();
+    shop.settle().await;
+
+    assert!(warnings.contains("a newer backup of shop/data has other data"), "{warnings}");
+    assert_eq!(shop.read("shop/data"), "good");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_that_brings_replaced_data_back_says_so() {
+    let shop = Shop::with_rejected_backup().await;
+
+    let started = shop.volume("shop/data").start_restore(&RestoreOptions::new()).await;
+    let warnings = started.as_ref().unwrap().accepted().warnings.join("\n");
+    shop.finish(started).await;
+
+    assert!(warnings.contains("set aside from shop/data; `--at "), "{warnings}");
+    assert_eq!(shop.read("shop/data"), "rejected");
 }
 
 #[tokio::test(start_paused = true)]
