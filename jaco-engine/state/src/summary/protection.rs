@@ -190,7 +190,6 @@ fn advise_recovery(state: &State, replica: &Replica, node: &Node) -> Option<Reco
     let volume = state
         .choose_main_volume(backed_up.filter(|own| state.mounts_volume(replica, &own.name)))?;
     let status = state.backup_status(&volume.name)?;
-    let taken_at = status.taken_at?;
     if let Some(store) = status.find_storing_node().filter(|store| state.is_down(store)) {
         let outlook = format!("its last backup cannot be restored while {store} is down");
         return Some(RecoveryAdvice { outlook: Some(outlook), remedy: None });
@@ -204,7 +203,10 @@ fn advise_recovery(state: &State, replica: &Replica, node: &Node) -> Option<Reco
     } else {
         OperatorAction::Restore { volume: volume.volume_id() }
     };
-    let effect = format!("starts it on its last backup, and loses the writes since {taken_at}");
+    let effect = match state.find_own_backup(&volume.name) {
+        Some(time) => format!("starts it on its last backup, and loses the writes since {time}"),
+        None => "starts it on a backup, but the newest is of data that was replaced".to_owned(),
+    };
     Some(RecoveryAdvice { outlook: None, remedy: Some(Remedy::new(action, effect)) })
 }
 

@@ -124,6 +124,11 @@ impl VolumeRows {
         transfer
     }
 
+    /// Pretends that the cluster was restored from a backup.
+    pub(crate) fn mark_restored(&mut self) {
+        Arc::make_mut(self.state.cluster.as_mut().expect("it is a cluster")).incarnation = 1;
+    }
+
     pub(crate) fn set_source_condition(&mut self, condition: NodeCondition) {
         let mut node = Arc::clone(self.state.node(SOURCE).expect("it is a member"));
         Arc::make_mut(&mut node).condition = condition;

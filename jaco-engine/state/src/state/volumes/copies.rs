@@ -128,7 +128,7 @@ impl State {
     pub fn find_promotable_copy(&self, name: &str) -> Option<&VolumeCopy> {
         let last = self.find_last_lineage(name);
         let has_last_data = |copy: &&VolumeCopy| match &last {
-            Some(last) => self.continues_lineage(copy, name, last),
+            Some(last) => self.continues_lineage(name, &copy.lineages.of(name), last),
             None => copy.role != CopyRole::Diverged,
         };
         self.list_complete_copies(name).filter(has_last_data).max_by_key(|copy| copy.taken_at)
@@ -136,7 +136,7 @@ impl State {
 
     /// Returns the lineage that a volume has, or had last. It is unknown if hosts have brought all
     /// its copies from another cluster.
-    fn find_last_lineage(&self, name: &str) -> Option<Lineage> {
+    pub(super) fn find_last_lineage(&self, name: &str) -> Option<Lineage> {
         if self.is_awaited_volume(name) {
             return self.backup_status(name)?.lineage.clone();
         }
@@ -148,17 +148,16 @@ impl State {
         }
     }
 
-    /// Returns whether a volume in a copy has a lineage, or a descendant of it. A restored cluster
+    /// Returns whether some data of a volume is `ancestor`, or descends from it. A restored cluster
     /// knows the lineages that have begun since its backup only from the copies that it finds.
-    fn continues_lineage(&self, copy: &VolumeCopy, name: &str, ancestor: &Lineage) -> bool {
+    pub(super) fn continues_lineage(&self, name: &str, data: &Lineage, ancestor: &Lineage) -> bool {
         let known = Vec::from_iter(self.copies().filter_map(|other| other.lineages.0.get(name)));
-        let copied = copy.lineages.of(name);
         let find_parent = |child: &&Lineage| {
             known.iter().copied().find(|other| child.parent.as_ref() == Some(&other.id))
         };
 
         // Lineages are read from disks, so they may form a cycle.
-        let mut line = iter::successors(Some(&copied), find_parent).take(known.len() + 1);
+        let mut line = iter::successors(Some(data), find_parent).take(known.len() + 1);
         line.any(|own| own.id == ancestor.id || own.parent.as_ref() == Some(&ancestor.id))
     }
 

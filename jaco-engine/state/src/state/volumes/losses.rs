@@ -6,7 +6,7 @@ use jaco_model::model::{
     DeploymentName, Feature, OperatorAction, Remedy, Timestamp, VolumeKind, VolumeName, VolumeRef,
 };
 
-use super::{StorageCondition, VolumeRecord};
+use super::{StorageCondition, VolumeRecord, exposure::find_coverage};
 use crate::state::State;
 
 impl State {
@@ -49,9 +49,17 @@ impl State {
         let id = volume.volume_id();
         let mut remedies = Vec::new();
 
-        let found = self.volume_records_named(&volume.name).find(|record| record.has_data());
-        if let Some(node) = found.map(|record| self.node_name(record.volume.node)) {
-            let effect = format!("uses the volume that {node} has");
+        let last = self.find_last_lineage(&volume.name);
+        let is_other = |record: &VolumeRecord| {
+            let data = record.data_lineage();
+            last.as_ref().is_some_and(|last| !self.continues_lineage(&volume.name, &data, last))
+        };
+        let existing = self.volume_records_named(&volume.name).filter(|record| record.has_data());
+        let found = existing.min_by_key(|record| is_other(record));
+        if let Some(record) = found {
+            let node = self.node_name(record.volume.node);
+            let doubt = if is_other(record) { ", which is not the one that was lost" } else { "" };
+            let effect = format!("uses the volume that {node} has{doubt}");
             remedies.push(Remedy::new(OperatorAction::Adopt { volume: id.clone(), node }, effect));
         }
 
@@ -64,8 +72,11 @@ impl State {
             let effect = format!("uses the copy on {}, from {taken_at}", copy.node);
             remedies.push(Remedy::new(OperatorAction::Promote { volume: id.clone() }, effect));
         }
-        if let Some(taken_at) = backed_up_at {
-            let effect = format!("uses the last backup, from {taken_at}");
+        if backed_up_at.is_some() {
+            let effect = match self.find_own_backup(&volume.name) {
+                Some(taken_at) => format!("uses the last backup, from {taken_at}"),
+                None => "uses a backup, but the newest is of data that was replaced".to_owned(),
+            };
             remedies.push(Remedy::new(OperatorAction::Restore { volume: id.clone() }, effect));
         }
 
@@ -79,6 +90,32 @@ impl State {
             remedies.push(Remedy::new(OperatorAction::Forget { volume: id }, effect));
         }
         remedies
+    }
+
+    /// Returns the instant of the backup with which a recovery continues the last data of a volume,
+    /// unless the newest backup is known to have other data.
+    pub(crate) fn find_own_backup(&self, name: &str) -> Option<Timestamp> {
+        let status = self.backup_status(name)?;
+        let newest = status.taken_at?;
+        match find_coverage(status).zip(self.find_last_lineage(name)) {
+            Some((covered, last)) => (covered.lineage == last.id).then_some(covered.taken_at),
+            None => Some(newest),
+        }
+    }
+
+    /// Returns a spare that has succeeded a volume in use. A restored cluster expects each volume
+    /// where its backup has it, even if a failover or a restore has replaced it since.
+    pub(crate) fn find_succeeding_spare(&self, used: &VolumeRecord) -> Option<&VolumeRecord> {
+        let name = &used.volume.name;
+        let own = used.data_lineage();
+        let succeeds = |spare: &&VolumeRecord| {
+            let data = spare.data_lineage();
+            data.id != own.id && self.continues_lineage(name, &data, &own)
+        };
+
+        let records = self.volume_records_named(name).map(|record| &**record);
+        let mut spares = records.filter(|own| own.spare && own.has_data() && !own.volume.removing);
+        spares.find(succeeds).filter(|_| self.incarnation() > 0 && used.has_data())
     }
 
     /// Lists the volumes of a deployment that its services use or wait for, and that a restore can

@@ -1,8 +1,19 @@
+use jaco_model::model::NodeId;
+
 use super::*;
 use crate::testing::{
     rows::{NOW, VolumeRows},
     world::{World, name, stateful},
 };
+
+fn with_database() -> VolumeRows {
+    let mut world = World::with_current_version(&["a", "b"]);
+    world.deploy("shop", &[("db", stateful(1, "jaco_shop_data"), "v1")]);
+    world.settle(&[]);
+    let mut rows = VolumeRows::from_world(&world);
+    rows.put_volume("data", |_| {});
+    rows
+}
 
 fn list_titles(rows: &VolumeRows) -> Vec<String> {
     check_volumes(&rows.state, NOW).into_iter().map(|symptom| symptom.problem.title).collect()
@@ -10,11 +21,7 @@ fn list_titles(rows: &VolumeRows) -> Vec<String> {
 
 #[test]
 fn a_copy_on_the_node_of_its_volume_is_reported_until_a_successor_protects_it() {
-    let mut world = World::with_current_version(&["a", "b"]);
-    world.deploy("shop", &[("db", stateful(1, "jaco_shop_data"), "v1")]);
-    world.settle(&[]);
-    let mut rows = VolumeRows::from_world(&world);
-    rows.put_volume("data", |_| {});
+    let mut rows = with_database();
     rows.put_copy("first", CopyRole::Standing, &["data"], None);
     rows.edit_copy("first", |copy| copy.node = name("a"));
     assert_eq!(list_titles(&rows), ["a has both shop/data and its standing copy"]);
@@ -28,4 +35,21 @@ fn a_copy_on_the_node_of_its_volume_is_reported_until_a_successor_protects_it() 
 
     rows.put_copy("second", CopyRole::Standing, &["data"], None);
     assert_eq!(list_titles(&rows), [""; 0]);
+}
+
+#[test]
+fn a_spare_that_has_succeeded_the_data_of_a_restored_cluster_is_reported() {
+    let mut rows = with_database();
+    let used = VolumeRecord::clone(rows.state.used_volume("jaco_shop_data").unwrap());
+    let mut spare = VolumeRecord::new("jaco_shop_data", NodeId(2), &name("shop"), false);
+    spare.lineage = Some(used.data_lineage().fork("failover", NOW, None));
+    spare.confirmed = true;
+    spare.spare = true;
+    rows.change(|tx| tx.put_volume_record(spare));
+    // Only an operator can have chosen the older data here.
+    assert_eq!(list_titles(&rows), [""; 0]);
+
+    rows.mark_restored();
+
+    assert_eq!(list_titles(&rows), ["b has writes that shop/data lacks"]);
 }
