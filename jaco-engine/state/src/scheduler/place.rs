@@ -43,6 +43,8 @@ pub(super) struct CandidateNodes<'a> {
     left_volumes: Vec<&'a ReplicaVolume>,
     /// A volume of the service that is being removed. No replica can be created before it is gone.
     removed_volume: Option<&'a String>,
+    /// The nodes with a spare of one of its volumes. A volume that begins there would have old data.
+    nodes_with_spares: Vec<NodeId>,
 }
 
 /// A node that can take replicas.
@@ -60,9 +62,9 @@ struct Candidate<'a> {
     hash: u64,
 }
 
-/// Lower is better: replicas in the groups of the node, then the counts for the placement, then pressure, then the
-/// hash.
-type Rank = (bool, Vec<(u32, u32)>, [u64; 3], u32, u64);
+/// Lower is better: a spare, a full disk, replicas in the groups of the node, the counts for the placement, pressure,
+/// and the hash.
+type Rank = (bool, bool, Vec<(u32, u32)>, [u64; 3], u32, u64);
 
 /// Groups of nodes with the same values of the first labels, among the labels that replicas are spread over. Nodes
 /// without a label have the same value.
@@ -110,6 +112,9 @@ impl<'a> CandidateNodes<'a> {
             Some(row) => row.removing,
             None => pass.state.volume_records_named(name).any(|spare| spare.volume.removing),
         };
+        let volumes = service.planned.schedule.volumes.iter();
+        let records = volumes.flat_map(|name| pass.state.volume_records_named(name));
+        let spares = records.filter(|record| record.spare);
         let mut nodes = Self {
             candidates: Vec::new(),
             groups: Groups { labels: &service.planned.schedule.spread_over, ..Groups::default() },
@@ -119,6 +124,7 @@ impl<'a> CandidateNodes<'a> {
             limit: service.planned.schedule.max_replicas_per_node,
             left_volumes: pass.state.abandoned_volumes(&service.deployment.name, service.name),
             removed_volume: service.planned.schedule.volumes.iter().find(is_removed),
+            nodes_with_spares: spares.map(|spare| spare.volume.node).collect(),
         };
         nodes.left_volumes.reverse();
         // Otherwise, volumes with a name decide: a replica cannot follow both.
@@ -335,6 +341,7 @@ impl<'a> CandidateNodes<'a> {
         let counts =
             if self.pack { [u64::MAX - load, u64::MAX - all, 0] } else { [current, all, load] };
         (
+            self.nodes_with_spares.contains(&candidate.node.id),
             candidate.node.is_ready_without_space(),
             groups,
             counts,

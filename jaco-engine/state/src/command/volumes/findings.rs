@@ -98,6 +98,8 @@ fn resume_if_returned(tx: &mut Transaction<'_>, record: VolumeRecord) {
     let others = state.data_group(state.used_volume(name).unwrap_or(&record)).volumes;
     let is_split = others
         .iter()
+        // While a volume is awaited, its row may be a spare that only holds its place.
+        .filter(|other| !state.is_awaited_volume(&other.name))
         .filter_map(|other| state.used_volume(&other.name))
         .any(|other| other.confirmed && other.volume.node != record.volume.node);
     if !has_returned || is_being_restored || is_split {

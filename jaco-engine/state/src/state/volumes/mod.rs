@@ -378,7 +378,22 @@ impl State {
         let loss = self.data_loss(&replica.id.deployment, &replica.id.service)?;
         let is_successor = replica.created_at >= loss.at
             && loss.successor == Some((replica.container, replica.epoch));
-        is_successor.then(|| format!("began empty: {}", loss.description))
+        if !is_successor {
+            return None;
+        }
+
+        // If only a node with spares could take it, its data is older than the loss.
+        let written = self.data_written_by(replica);
+        let mut records =
+            written.filter_map(|name| self.volume_record(name, replica.node)).peekable();
+        let is_older = |record: &Arc<VolumeRecord>| {
+            record.lineage.as_ref().is_some_and(|data| data.began_at < loss.at)
+        };
+        if records.peek().is_some() && records.all(is_older) {
+            let node = self.node_name(replica.node);
+            return Some(format!("began on the spare of {node}: {}", loss.description));
+        }
+        Some(format!("began empty: {}", loss.description))
     }
 
     /// Returns a digest of the facts on which the choice of a deployment's storage relies: the storage that it has, and

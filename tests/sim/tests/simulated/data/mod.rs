@@ -12,6 +12,7 @@ mod groups;
 mod hazards;
 mod installations;
 mod losses;
+mod spares;
 mod substitutes;
 mod trash;
 
