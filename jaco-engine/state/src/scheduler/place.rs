@@ -3,7 +3,7 @@
 //! In: a service with its replicas and the load of the nodes. Out: one node at a time, or the reason why there is
 //! none.
 //!
-//! A node with a nearly full disk is the last choice.
+//! Nodes with a spare of its volumes, or with a nearly full disk, are the last choice.
 //! Replicas are first spread over the values of the labels that the service prefers. Then `spread` and `hosts` take
 //! the node with the fewest replicas of the service, and of these the one with the fewest replicas in total. `pack`
 //! takes the fullest node that still has room. Among equal nodes, the one under the least pressure is taken. If
