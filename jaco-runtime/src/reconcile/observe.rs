@@ -89,6 +89,9 @@ fn state(
         Some(End::Failed(why)) => return (ReplicaState::Failed, Some(why.clone())),
         None => {}
     }
+    if replica.fenced && !current.is_some_and(|c| c.status.is_alive()) {
+        return (ReplicaState::Pending, Some(fenced()));
+    }
     if replica.waiting_on.is_empty()
         && let Some(wait) = memory.volume_wait.as_ref()
     {
@@ -140,6 +143,12 @@ fn observe_missing(
         _ if !others.is_empty() => (ReplicaState::Updating, memory.hooks.stop_failure().cloned()),
         _ => (ReplicaState::Pending, None),
     }
+}
+
+/// Returns the reason for a replica that its node has killed or does not start. That is not a failure.
+fn fenced() -> Reason {
+    let message = "it is fenced: its node has no quorum, and another node may take over";
+    Reason { code: None, message: message.to_owned() }
 }
 
 /// Returns the reason for a paused container. It accepts connections but does not answer. That is not a failure,

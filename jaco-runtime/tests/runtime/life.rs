@@ -116,6 +116,21 @@ async fn what_has_ended_is_removed_from_a_fenced_node_only_if_it_runs_elsewhere(
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_fenced_replica_says_so_and_starts_again_afterwards() {
+    let engine = FakeRuntime::new();
+    let mut node = Node::start(&engine, one(sample::spec("app:1"), RestartCondition::Any));
+    node.until_state(WEB, ReplicaState::Running).await;
+
+    node.change_replica(WEB, |replica| replica.fenced = true);
+    node.pass(Duration::from_secs(5)).await;
+    let seen = format!("{:?}", node.seen(WEB));
+    assert!(seen.contains("it is fenced"), "{seen}");
+
+    node.change_replica(WEB, |replica| replica.fenced = false);
+    assert_eq!(node.until_state(WEB, ReplicaState::Running).await.reason, None);
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_ends_well_when_it_is_told_to_stop_is_gone() {
     let engine = FakeRuntime::new();
     let mut node = Node::start(&engine, one(sample::spec("app:1"), RestartCondition::OnFailure));
