@@ -1,7 +1,7 @@
 //! Creates networks and volumes before they are used and removes them when nothing needs them.
 //!
 //! Objects without this cluster's label are never changed, with one exception: an unused network that another JACO
-//! cluster left behind is replaced when its name is needed. A network of this cluster that is outdated is replaced when
+//! cluster left behind is replaced when its name or its addresses are needed. A network of this cluster that is outdated is replaced when
 //! its deployment has no containers on this node, so that running containers are not disconnected. If other nodes cannot
 //! reach it, stopped containers do not delay that, and move to the new network.
 
@@ -15,7 +15,7 @@ use jaco_model::{
     delay::backoff,
     model::{
         AssignedReplica, AssignedVolumes, Assignment, ClusterId, ContainerSpec, DeploymentName,
-        NetworkSpec,
+        NetworkSpec, overlap,
     },
 };
 use tokio::time::Instant;
@@ -70,6 +70,16 @@ fn network_step(existing: &[Network], desired: &NetworkRequest) -> NetworkStep {
             (None, None) => NetworkStep::Refuse,
         },
     }
+}
+
+/// Returns whether another cluster has left a network with some of the desired addresses. Clusters
+/// have the same pools by default.
+fn blocks_addresses(network: &Network, desired: &NetworkRequest) -> bool {
+    let cluster = network.labels.get(label::CLUSTER);
+    let is_foreign = cluster.is_some() && cluster != desired.labels.get(label::CLUSTER);
+    let block = network.labels.get(label::SUBNET).and_then(|block| block.parse().ok());
+    is_foreign
+        && block.zip(desired.addresses).is_some_and(|(own, (wanted, _))| overlap(own, wanted))
 }
 
 /// Returns true when a network of this cluster has the desired addresses, is filtered by the desired side and has the
@@ -145,7 +155,11 @@ impl SharedEngine {
             match network_step(&existing, &desired) {
                 NetworkStep::Keep => continue,
                 NetworkStep::Make => {}
-                NetworkStep::Replace(id) => self.runtime.remove_network(&id).await?,
+                NetworkStep::Replace(id) => match self.runtime.remove_network(&id).await {
+                    // It had the addresses of an earlier network of this replica.
+                    Err(error) if error.is_not_found() => {}
+                    removed => removed?,
+                },
                 NetworkStep::Renew(_)
                     if !self.containers_of(cluster, deployment).await?.is_empty() =>
                 {
@@ -164,9 +178,24 @@ impl SharedEngine {
                     return Err(RuntimeError::Conflict { message });
                 }
             }
+            self.free_addresses(&existing, &desired).await;
             self.runtime.create_network(&desired).await?;
         }
         Ok(())
+    }
+
+    /// Removes the unused networks of other clusters that have the desired addresses. If one stays,
+    /// the creation fails with the better message.
+    async fn free_addresses(&self, existing: &[Network], desired: &NetworkRequest) {
+        for Network { id, name, .. } in existing.iter().filter(|n| blocks_addresses(n, desired)) {
+            match self.runtime.remove_network(id).await {
+                Ok(()) => tracing::info!(network = name, "removed a network of another cluster"),
+                Err(error) if error.is_not_found() => {}
+                Err(error) => {
+                    tracing::warn!(network = name, %error, "cannot remove another cluster's network");
+                }
+            }
+        }
     }
 
     /// Returns the API version of the engine. Empty while the engine is not connected.

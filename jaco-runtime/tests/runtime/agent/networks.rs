@@ -143,6 +143,27 @@ async fn addresses_that_another_network_of_the_host_has_are_told_with_a_hint() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_the_network_of_another_cluster_that_has_the_addresses_is_removed() {
+    let engine = FakeRuntime::new();
+    for (name, block) in [("jaco_blog_default", "10.244.6.0/23"), ("harmless", "10.244.8.0/24")] {
+        let prefix: ipnet::IpNet = block.parse().unwrap();
+        let labels = [(label::CLUSTER, "another"), (label::SUBNET, block)];
+        let left = NetworkRequest {
+            name: name.to_owned(),
+            labels: labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
+            addresses: Some((prefix, prefix.hosts().next().unwrap())),
+            ..NetworkRequest::default()
+        };
+        engine.create_network(&left).await.unwrap();
+    }
+
+    let mut node = Node::start(&engine, addressed("10.244.7.0/24"));
+
+    node.until_state(WEB, ReplicaState::Running).await;
+    assert_eq!(engine.network_names(), ["harmless", "jaco_shop_default"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_container_whose_network_was_removed_before_its_start_is_made_again() {
     let engine = FakeRuntime::new();
     engine.delay(Op::Start, Duration::from_secs(5));
