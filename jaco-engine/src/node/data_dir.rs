@@ -189,7 +189,7 @@ impl DataDirectory {
             })
     }
 
-    /// Records that this host returns from another incarnation of its cluster. It may have containers and networks that
+    /// Records that this host may return from another incarnation of its cluster, with containers and networks that
     /// the present one does not know.
     pub(crate) fn mark_returned(&self) -> Result<(), NodeError> {
         let agent = self.agent();

@@ -88,6 +88,9 @@ impl LeftoverRemoval {
             // A state without this node would make everything a leftover.
             let known = states.wait_until(|state| state.node(me).is_some()).await;
             let Ok(state) = known else { return };
+            if state.incarnation() == 0 {
+                break;
+            }
             let Err(error) = self.remove(&state).await else { break };
             let cause = std::error::Error::source(&error).map(ToString::to_string);
             match &error {

@@ -46,6 +46,8 @@ impl MembershipController {
         if rejoins {
             self.rejoin(member).await?
         } else {
+            // Its engine may have outlived its data directory.
+            self.node.data_dir.mark_returned()?;
             self.become_member(member).await?
         }
         tracing::info!(%cluster, node = %self.node.name, number = %id, "joined the cluster");
