@@ -127,11 +127,12 @@ impl NodeTransfers {
             }
 
             // An idle node sleeps until the state changes, a backup is due, or it must look for the
-            // backups that it stores.
-            let stores_backups = state.backup_statuses_on(&own.name).next().is_some();
+            // copies and backups that it stores.
+            let stores_data = state.backup_statuses_on(&own.name).next().is_some()
+                || state.copies().any(|copy| copy.node == own.name);
             let limit = match upkeep.next_backup_at {
                 Some(at) => at.since(now).min(MAX_SLEEP_TIME),
-                None if stores_backups => MAX_SLEEP_TIME,
+                None if stores_data => MAX_SLEEP_TIME,
                 None => Duration::MAX,
             };
             if let Ok(Err(_closed)) = timeout(limit, states.changed()).await {

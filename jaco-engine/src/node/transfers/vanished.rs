@@ -22,6 +22,28 @@ fn lacks_snapshots(repository: &Path) -> bool {
     }
 }
 
+/// Returns whether a copy is complete, and nothing is moving its files.
+fn is_at_rest(state: &State, copy: &VolumeCopy) -> bool {
+    let is_filling = state.transfer(&copy.id).is_some_and(|transfer| !transfer.has_ended())
+        || state.volumes_bound_for(&copy.id).next().is_some();
+    let is_complete = copy.role != CopyRole::Temporary && copy.taken_at.is_some();
+    is_complete && !is_filling && !state.is_copy_in_use(copy)
+}
+
+/// Returns true only if it is certain that a copy is of no use.
+fn is_gone(store: &Path, copy: &VolumeCopy) -> bool {
+    let data = locate_data_in_copy(store, &copy.id);
+    let is_absent = |root: &String| data.join(root).try_exists().is_ok_and(|exists| !exists);
+    let roots = name_roots(&copy.volumes);
+
+    // A promotion needs all volumes. Of other copies, each volume may be all that is left of it.
+    if copy.role == CopyRole::Standing {
+        roots.iter().any(is_absent)
+    } else {
+        roots.iter().all(is_absent)
+    }
+}
+
 impl NodeTransfers {
     pub(super) async fn report_vanished(&self, state: &State) -> Result<(), TransferError> {
         if !state.supports(Feature::Exposure) {
@@ -38,32 +60,24 @@ impl NodeTransfers {
         tracing::warn!(
             copies = ?report.vanished,
             repositories = ?report.vanished_repositories,
-            "the files of standing copies or backups are gone"
+            "the files of copies or backups are gone"
         );
         self.submit(Command::ReportStore(report)).await
     }
 
-    /// Lists the ids of the standing copies whose files are gone. No container mounts the store, so
+    /// Lists the ids of the copies whose files are gone. No container mounts the store, so
     /// `docker volume prune` may delete it.
     async fn list_vanished_copies(&self, state: &State) -> Result<Vec<String>, TransferError> {
         let mut copies: Vec<_> = state.copies().filter(|copy| copy.node == self.api.node).collect();
-        copies.retain(|copy| {
-            copy.role == CopyRole::Standing
-                && copy.taken_at.is_some()
-                && !state.is_copy_in_use(copy)
-        });
+        copies.retain(|copy| is_at_rest(state, copy));
         if copies.is_empty() {
             return Ok(Vec::new());
         }
 
         // If the engine does not respond, this fails, and no copy counts as gone.
         let store = self.open_store().await?;
-        let is_gone = |copy: &&VolumeCopy| {
-            let data = locate_data_in_copy(&store, &copy.id);
-            let roots = name_roots(&copy.volumes);
-            roots.iter().any(|root| data.join(root).try_exists().is_ok_and(|exists| !exists))
-        };
-        Ok(copies.into_iter().filter(is_gone).map(|copy| copy.id.clone()).collect())
+        copies.retain(|copy| is_gone(&store, copy));
+        Ok(copies.into_iter().map(|copy| copy.id.clone()).collect())
     }
 
     /// Lists the repositories that were deleted, or that a restored cluster expects on a new host

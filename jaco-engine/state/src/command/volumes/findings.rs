@@ -3,7 +3,8 @@
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
-        AuditType, Digest, Lineage, NodeId, NodeName, VolumeBackupStatus, VolumeCopy, VolumeRef,
+        AuditType, CopyRole, Digest, Lineage, NodeId, NodeName, VolumeBackupStatus, VolumeCopy,
+        VolumeRef,
     },
     pb,
 };
@@ -48,7 +49,7 @@ pub struct ReportStore {
     pub deleted: Vec<String>,
     /// The copies that the state lacks.
     pub found: Vec<VolumeCopy>,
-    /// The ids of the standing copies whose files are gone.
+    /// The ids of the copies whose files are gone.
     pub vanished: Vec<String>,
     /// The paths of the repositories on its own disk whose backups are gone.
     pub vanished_repositories: Vec<String>,
@@ -198,6 +199,9 @@ impl ReportStore {
             tx.audit(AuditType::VolumeCopyRemove, facts);
         }
         tx.forget_copies(|other| other.id == id);
+        if copy.role != CopyRole::Standing {
+            return;
+        }
 
         // An empty successor shows the loss until the next update has filled it.
         let successor = Digest::of(format!("successor {id}").as_bytes()).short();
