@@ -43,9 +43,11 @@ pub fn explain(
     }
 
     // Volumes are listed apart from deployments, because they may outlive them.
-    for (record, details) in summary::volume_details(state) {
+    let mut volumes = Vec::from_iter(summary::volume_details(state));
+    volumes.sort_by_key(|(record, _)| record.spare);
+    for (record, details) in volumes {
         if details.id == name && is_visible(&details.summary.deployment) {
-            all.push(explain_volume(state, &state.volume_ref(&record), &details, now));
+            all.push(explain_volume(state, &record, &details, now));
         }
     }
 

@@ -5,18 +5,32 @@ use jaco_model::model::{
 };
 
 use super::{append_reason, begin_explanation, format_recent};
-use crate::{state::State, summary};
+use crate::{
+    state::{State, VolumeRecord},
+    summary,
+};
 
 pub(super) fn explain_volume(
     state: &State,
-    volume: &VolumeRef,
+    record: &VolumeRecord,
     details: &VolumeDetails,
     now: Timestamp,
 ) -> Explanation {
+    let volume = &state.volume_ref(record);
     let subject = ExplanationSubject::Volume(volume.volume_id());
     let mut explanation = begin_explanation(&subject, details.state.as_str().replace('_', " "));
 
     let node = &details.summary.node;
+    // Copies, transfers and backups concern the volume in use.
+    if record.spare {
+        let id = &volume.id;
+        explanation.placement.push(format!("it is a spare on {node}, as {}", details.location()));
+        explanation
+            .next
+            .push(format!("it stays until you run `jaco volume remove {id} --node {node}`"));
+        return explanation;
+    }
+
     explanation.placement.push(format!(
         "it is on {node}, as {}; only a move, a restore or a failover takes it elsewhere",
         details.location()

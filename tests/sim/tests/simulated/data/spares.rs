@@ -65,3 +65,13 @@ async fn a_spare_does_not_keep_a_service_from_the_data_of_its_returned_host() {
 
     assert_eq!(shop.read("shop/data"), "current");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_volume_in_use_is_explained_before_its_spare() {
+    let shop = with_spare("node.hostname != x").await;
+
+    let explanations = shop.client().explain("shop/data").await.unwrap();
+
+    assert!(explanations[0].placement[0].starts_with("it is on c"), "{explanations:?}");
+    assert!(explanations[1].placement[0].starts_with("it is a spare on b"), "{explanations:?}");
+}
