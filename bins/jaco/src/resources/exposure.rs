@@ -114,9 +114,14 @@ pub(crate) fn print(exposure: &Exposure, out: &mut Output) -> Result<(), Error> 
     Ok(())
 }
 
-/// Names the volumes whose nodes are down already, and returns whether there are any.
+/// Names the volumes whose nodes are down already, and returns whether an outage is under way.
 pub(crate) async fn warn_of_outages(exposure: &Exposure, client: &Client, out: &Output) -> bool {
     let nodes = client.nodes().await.unwrap_or_default().into_iter().map(|summary| summary.node);
+    // A node without a leader lists all nodes as down, and that has a warning of its own.
+    if out.outdated.is_set() {
+        return true;
+    }
+
     let mut has_outage = false;
     for name in nodes.filter(|node| node.condition == NodeCondition::Down).map(|node| node.name) {
         let is_there = |own: &&VolumeExposure| own.node.as_ref() == Some(&name);
