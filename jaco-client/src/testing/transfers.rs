@@ -204,7 +204,17 @@ impl VolumeTransfers for FakeCluster {
             backups.retain(|b| b.volumes.iter().flat_map(|v| &v.volume).any(|v| v.id == *id));
         }
 
-        self.answer(&r, "list backups".to_owned(), |_| {
+        self.answer(&r, "list backups".to_owned(), |tables| {
+            // The name of a deployment is not a volume's.
+            if let Some(name) = &r.get_ref().volume
+                && tables.volumes.iter().any(|volume| volume.deployment == *name)
+                && tables.volumes.iter().all(|volume| volume.name != *name)
+            {
+                return Err(ApiError::new(
+                    ErrorCode::VolumeNotFound,
+                    format!("there is no volume {name}"),
+                ));
+            }
             Ok(pb::ListVolumeBackupsResponse { backups, problems: Vec::new() })
         })
     }

@@ -1,10 +1,10 @@
 //! Shows the backups of volumes, and the volumes that lack protection.
 
 use jaco_api::model::{
-    CopyConsistency, DeploymentName, Drill, ProtectionGap, Timestamp, VolumeBackup,
-    VolumeBackupStatus, VolumeRef,
+    CopyConsistency, DeploymentName, Drill, OperatorAction, ProtectionGap, Timestamp, VolumeBackup,
+    VolumeBackupList, VolumeBackupStatus, VolumeRef,
 };
-use jaco_client::Client;
+use jaco_client::{Client, ErrorCode};
 
 use crate::{
     error::Error,
@@ -13,6 +13,8 @@ use crate::{
 
 /// The length of restic's short ids.
 const ID_CHARS: usize = 8;
+/// The number of volumes that a message names.
+const MAX_NAMED_VOLUMES: usize = 10;
 
 pub(crate) fn join_volumes(backup: &VolumeBackup) -> String {
     Vec::from_iter(backup.volumes.iter().map(|stored| &*stored.volume.id)).join(", ")
@@ -34,12 +36,32 @@ fn describe_retention(backup: &VolumeBackup) -> &'static str {
     }
 }
 
+/// Lists the backups of a volume, or else of the deployment with that name, which may be deleted.
+async fn list(name: Option<&str>, client: &Client) -> Result<VolumeBackupList, Error> {
+    let unknown = match client.volume_backups(name).await {
+        Err(error) if error.code() == Some(ErrorCode::VolumeNotFound) => error,
+        of_volume => return Ok(of_volume?),
+    };
+
+    let is_named = |deployment: &DeploymentName| Some(deployment.as_str()) == name;
+    let mut all = client.volume_backups(None).await?;
+    all.backups.retain(|own| own.volumes.iter().any(|stored| is_named(&stored.volume.deployment)));
+
+    if all.backups.is_empty() && all.problems.is_empty() {
+        let volumes = client.volume_details(false).await?;
+        if !volumes.iter().any(|volume| is_named(&volume.summary.deployment)) {
+            return Err(unknown.into());
+        }
+    }
+    Ok(all)
+}
+
 pub(crate) async fn run(
     volume: Option<&str>,
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
-    let list = client.volume_backups(volume).await?;
+    let list = list(volume, client).await?;
     out.result(&list.backups, |out| {
         // Scripts rely on the columns of 0.1.2.
         let headers = ["BACKUP", "TIME", "VOLUMES", "KIND", "SIZE", "ADDED", "REPOSITORY", "KEPT"];
@@ -76,6 +98,46 @@ pub(crate) async fn run(
         out.warn(&format!("the list may be incomplete: {problem}"));
     }
     Ok(())
+}
+
+/// Names the volumes that have backups, but that the cluster does not know.
+pub(crate) async fn name_unknown_volumes(client: &Client, out: &Output) {
+    let ids = match list_unknown_volumes(client).await {
+        Ok(ids) => ids,
+        Err(error) => {
+            return out.warn(&format!("cannot look for backups of other volumes: {error}"));
+        }
+    };
+    let Some(newest) = ids.first() else { return };
+
+    let (named, rest) = ids.split_at(ids.len().min(MAX_NAMED_VOLUMES));
+    let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+    out.say(&format!(
+        "There are also backups of volumes that were deleted, or created after the cluster's own \
+         backup: {}{more}. To bring one back, run `{} --wait`, and then apply its deployment.",
+        named.join(", "),
+        OperatorAction::Restore { volume: newest.as_str().into() }
+    ));
+}
+
+/// Returns the ids of those volumes, the one with the newest backup first.
+async fn list_unknown_volumes(client: &Client) -> Result<Vec<String>, jaco_client::Error> {
+    let backups = client.volume_backups(None).await?.backups;
+    let known = client.volume_details(false).await?;
+    // An anonymous volume that was given up has no record until its restore has ended.
+    let mut transfers = client.transfers().await?;
+    transfers.retain(|transfer| !transfer.has_ended());
+
+    let mut ids = Vec::new();
+    for volume in backups.iter().rev().flat_map(|own| &own.volumes).map(|stored| &stored.volume) {
+        let is_known =
+            known.iter().any(|own| own.id == volume.id || own.summary.name == volume.name)
+                || transfers.iter().any(|transfer| transfer.volumes.contains(volume));
+        if !is_known && !ids.contains(&volume.id) {
+            ids.push(volume.id.clone());
+        }
+    }
+    Ok(ids)
 }
 
 /// Describes the newest backup of a volume in a few words.

@@ -64,8 +64,8 @@ pub enum Command {
     Backup(backups::BackupVolumeArgs),
     /// List the backups of volumes.
     Backups {
-        /// Volume ID, such as shop/data (default: all volumes).
-        #[arg(value_name = "VOLUME", add = complete::volumes())]
+        /// Volume ID, such as shop/data, or a deployment (default: all volumes).
+        #[arg(value_name = "VOLUME|DEPLOYMENT", add = complete::volumes())]
         volume: Option<String>,
     },
     /// Keep a backup for good, so that no retention rule deletes it.

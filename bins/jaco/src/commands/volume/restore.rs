@@ -24,6 +24,7 @@ use crate::{
     error::Error,
     output::{Output, style},
     project::ProjectArgs,
+    resources::backups::name_unknown_volumes,
 };
 
 /// The arguments of `jaco volume restore`.
@@ -89,6 +90,7 @@ pub(super) async fn run(
     let choice = RestoreChoice { latest_time, backup, node };
 
     let is_of_one = choice.backup.is_some() || args.copy.is_some() || args.destination.is_some();
+    let is_of_cluster = args.lost && args.name.is_none();
     let deployments = match args.name.take() {
         Some(name) => match find_deployment(&name, client).await? {
             Some(deployment) => vec![deployment],
@@ -106,7 +108,12 @@ pub(super) async fn run(
         let message = "a single backup, a copy and `--as` need the ID of a volume";
         return Err(Error::usage(message, "name one, such as shop/data, or use `--at TIME`"));
     }
-    restore_applications(&deployments, &args, choice, client, out).await
+
+    let restored = restore_applications(&deployments, &args, choice, client, out).await;
+    if is_of_cluster {
+        name_unknown_volumes(client, out).await;
+    }
+    restored
 }
 
 async fn list_deployments(client: &Client) -> Result<Vec<DeploymentName>, Error> {

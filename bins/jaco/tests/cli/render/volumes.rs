@@ -284,6 +284,38 @@ async fn an_export_replaces_its_file_only_when_it_is_complete() {
     }
 }
 
+/// Returns a cluster with backups of `shop/data`, and of `wiki/data`, which it does not know.
+fn shop_with_backups() -> FakeCluster {
+    let back_up = |deployment: &str| {
+        let volume = Some(pb::VolumeRef {
+            id: format!("{deployment}/data"),
+            name: format!("jaco_{deployment}_data"),
+            deployment: deployment.into(),
+        });
+        let volumes = vec![pb::BackedUpVolume { volume, ..Default::default() }];
+        pb::VolumeBackup { consistency: "pause".into(), volumes, ..Default::default() }
+    };
+
+    let fake = shop_with_volumes();
+    fake.edit_transfers(|tables| tables.backups = vec![back_up("wiki"), back_up("shop")]);
+    fake
+}
+
+#[tokio::test]
+async fn the_backups_of_a_deployment_are_listed_by_its_name() {
+    let listed = jaco(&shop_with_backups(), &["volume", "backups", "shop"]).await;
+
+    assert!(listed.contains("shop/data") && !listed.contains("wiki/data"), "{listed}");
+}
+
+#[tokio::test]
+async fn a_recovery_names_the_backups_of_volumes_that_the_cluster_does_not_know() {
+    let printed = jaco(&shop_with_backups(), &["volume", "restore", "--lost"]).await;
+
+    assert!(printed.contains("own backup: wiki/data. "), "{printed}");
+    assert!(printed.contains("`jaco volume restore wiki/data --wait`"), "{printed}");
+}
+
 #[tokio::test]
 async fn backups_are_taken_listed_and_restored_and_gaps_are_named() {
     let fake = shop_with_volumes();
