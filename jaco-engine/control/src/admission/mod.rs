@@ -71,7 +71,9 @@ pub(crate) use tasks::{TaskRequest, TaskSource};
 pub use token::{TokenRequest, issue, revoke};
 pub(crate) use traefik::{set_traefik_config, show_traefik_config, warn_about_outdated_routes};
 pub use visible::{VisibleDeployments, permit_read};
-pub(crate) use volumes::backup_choice::{BackupHistory, list_last_backed_up};
+pub(crate) use volumes::backup_choice::{
+    BackupHistory, choose_default_backup, find_current_data, list_last_backed_up,
+};
 pub use volumes::commands::remove_volume;
 pub(crate) use volumes::commands::{
     adopt_volumes, forget_volume, remove_volume_from, require_identity, require_lineages,

@@ -71,6 +71,7 @@ pub(crate) use transport::gate::Delegation;
 pub use transport::server::{Server, client};
 pub use transport::unix::{SocketError, UnixSocket};
 pub use upgrades::{OwnUpgrade, UpgradeChange};
+pub use volumes::backups::read_reachable_repositories;
 pub use volumes::data::{
     BackupListQuery, ProposedTarget, ReportedProgress, TransferEstimate, VolumeChunks, VolumeData,
     chunks::{VolumeStreamItem, interrupt_chunks, poll_in_background, require_end},

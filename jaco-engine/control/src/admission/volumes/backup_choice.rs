@@ -8,6 +8,7 @@ use jaco_api::{
 };
 
 use super::transfers::refuse;
+use crate::state::State;
 
 /// The time for which a new volume with an old name may still be an accident.
 const NAMESAKE_GRACE: Duration = Duration::from_hours(30 * 24);
@@ -27,7 +28,7 @@ impl<'a> BackupHistory<'a> {
     }
 
     /// Returns whether a backup has this data, or an ancestor or a descendant of it.
-    pub(crate) fn is_of(&self, backup: &VolumeBackup, data: &Lineage) -> bool {
+    fn is_of(&self, backup: &VolumeBackup, data: &Lineage) -> bool {
         self.find_lineage(backup).is_some_and(|own| own.is_related_to(data))
     }
 
@@ -65,7 +66,7 @@ impl<'a> BackupHistory<'a> {
     /// Returns whether a backup has writes that were set aside in favour of the `current` data. A
     /// backup that is newer than the `recorded` one may be of data that a restored cluster has
     /// yet to learn of.
-    pub(crate) fn is_replaced(
+    fn is_replaced(
         &self,
         backup: &VolumeBackup,
         current: &Lineage,
@@ -77,7 +78,7 @@ impl<'a> BackupHistory<'a> {
 
     /// Checks that a backup is not just of a volume that has recently begun empty in place of the
     /// one that the caller means. Returns a warning if that is unlikely but possible.
-    pub(crate) fn check_namesake(&self, chosen: &VolumeBackup) -> Result<Option<String>, ApiError> {
+    fn check_namesake(&self, chosen: &VolumeBackup) -> Result<Option<String>, ApiError> {
         let Some(data) = self.find_lineage(chosen) else { return Ok(None) };
         let Some(at) = self.backups.iter().position(|backup| self.is_of(backup, &data)) else {
             return Ok(None);
@@ -102,6 +103,52 @@ impl<'a> BackupHistory<'a> {
         let hint = format!("{hint}, and `--at {}` the new one", chosen.taken_at);
         Err(refuse(ErrorSubcode::BackupAmbiguous, message, hint))
     }
+}
+
+/// Chooses the backup for a request that names neither one nor a time, and says what speaks against
+/// it. `recorded` is the time of the newest backup that the state knows.
+pub(crate) fn choose_default_backup<'a>(
+    state: &State,
+    history: &BackupHistory<'a>,
+    newest: &'a VolumeBackup,
+    recorded: Option<Timestamp>,
+) -> Result<(&'a VolumeBackup, Option<String>), ApiError> {
+    let BackupHistory { id, name, .. } = history;
+    let Some(current) = find_current_data(state, name) else {
+        return Ok((newest, history.check_namesake(newest)?));
+    };
+    let is_replaced = |backup: &VolumeBackup| history.is_replaced(backup, &current, recorded);
+    let mut backups = history.backups.iter().copied();
+    let own = backups.rfind(|backup| history.is_of(backup, &current) && !is_replaced(backup));
+
+    // A recovery continues the lost data. Whoever restores a volume that is at hand may be undoing
+    // an earlier restore, and gets the newest backup, as in 0.1.2.
+    let is_lost = state.backup_status(name).is_some_and(|own| state.has_lost_data(&own.volume));
+    let related = history.find_newest(Some(&current));
+    let chosen = own.filter(|_| is_lost).or(related).unwrap_or(newest);
+    let namesake = history.check_namesake(chosen)?;
+
+    let warning = if !history.is_of(chosen, &current) {
+        Some(format!("the backup is of another volume that had the name {id}"))
+    } else if is_replaced(chosen) {
+        let other = own.map(|own| format!("; `--at {}` takes one without them", own.taken_at));
+        let other = other.unwrap_or_default();
+        Some(format!("the backup has writes that were later set aside from {id}{other}"))
+    } else if chosen.id != newest.id {
+        Some(format!("a newer backup of {id} has other data; `--at {}` takes it", newest.taken_at))
+    } else {
+        None
+    };
+    let warnings = warning.into_iter().chain(namesake);
+    Ok((chosen, warnings.reduce(|first, second| format!("{first}; {second}"))))
+}
+
+/// Returns the data that a volume has, or for which its services wait.
+pub(crate) fn find_current_data(state: &State, name: &str) -> Option<Lineage> {
+    if state.is_awaited_volume(name) {
+        return state.backup_status(name)?.lineage.clone();
+    }
+    Some(state.used_volume(name)?.data_lineage())
 }
 
 /// Returns the ids of the volumes for which `own` has backups that no other one equals or follows,

@@ -16,14 +16,11 @@ use jaco_api::{
 };
 use tokio::time::timeout;
 
-use super::{
-    catalog::find_current,
-    data::{BackupListQuery, VolumeData, reach_volume_data},
-};
+use super::data::{BackupListQuery, VolumeData, reach_volume_data};
 use crate::{
     admission::{
-        BackupHistory, VisibleDeployments, list_last_backed_up, may_read_backup, permit_change,
-        permit_purge, require_lineages,
+        BackupHistory, VisibleDeployments, find_current_data, list_last_backed_up, may_read_backup,
+        permit_change, permit_purge, require_lineages,
     },
     command::RecordBackupChange,
     rpc::{Api, nodes::ask::with_time_limit},
@@ -148,8 +145,17 @@ pub(super) async fn read_repositories(
     read_some_repositories(api, state, deployments, |_node| true).await
 }
 
+/// Lists the same backups, and does not count the nodes that are down as problems.
+pub async fn read_reachable_repositories(
+    api: &Api,
+    state: &State,
+    deployments: &[String],
+) -> VolumeBackupList {
+    read_some_repositories(api, state, deployments, |node| !state.is_down(&node.name)).await
+}
+
 /// Does the same for the bucket and the disks of the selected nodes.
-pub(super) async fn read_some_repositories(
+async fn read_some_repositories(
     api: &Api,
     state: &State,
     deployments: &[String],
@@ -212,7 +218,7 @@ pub(super) async fn change(
         BackupHistory { id, name: &name, backups: all.iter().filter(has_volume).collect() };
     let backup = match &request.backup {
         Some(prefix) => history.find(prefix)?,
-        None => history.find_newest(find_current(state, &name).as_ref()).ok_or_else(|| {
+        None => history.find_newest(find_current_data(state, &name).as_ref()).ok_or_else(|| {
             ApiError::from_subcode(ErrorSubcode::BackupNotFound, format!("{id} has no backup"))
         })?,
     };

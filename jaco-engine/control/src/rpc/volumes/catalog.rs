@@ -5,14 +5,17 @@ use std::collections::BTreeMap;
 use jaco_api::{
     error::{ApiError, ErrorSubcode},
     model::{
-        BackupTarget, DeploymentName, Feature, Lineage, Node, NodeName, Principal, Timestamp,
-        VolumeBackup, VolumeBackupList,
+        BackupTarget, DeploymentName, Feature, NodeName, Principal, Timestamp, VolumeBackup,
+        VolumeBackupList,
     },
 };
 
-use super::backups::{BackupSubject, identify, read_some_repositories};
+use super::backups::{BackupSubject, identify, read_reachable_repositories};
 use crate::{
-    admission::{BackupHistory, may_read_backup, permit_change, permit_volumes},
+    admission::{
+        BackupHistory, choose_default_backup, find_current_data, may_read_backup, permit_change,
+        permit_volumes,
+    },
     rpc::Api,
     state::State,
 };
@@ -73,8 +76,7 @@ impl<'a> BackupCatalog<'a> {
         permit_change(who, &owner)?;
 
         if !self.lists.contains_key(&owner) {
-            let is_up = |node: &Node| !state.is_down(&node.name);
-            let found = read_some_repositories(api, state, &[owner.to_string()], is_up).await;
+            let found = read_reachable_repositories(api, state, &[owner.to_string()]).await;
             self.lists.insert(owner.clone(), found);
         }
         let mut found = self.lists[&owner].clone();
@@ -138,7 +140,7 @@ fn choose_among(
         let until = query.at.map(|at| format!(" up to {at}")).unwrap_or_default();
         // It may be in a repository that was not read. A node that is down must not block the
         // recovery from its own loss, so the state decides for the volumes that it knows.
-        let was_never_backed_up = recorded.is_none() && find_current(state, &name).is_some();
+        let was_never_backed_up = recorded.is_none() && find_current_data(state, &name).is_some();
         let subcode = if problems.is_empty() && (unread.is_empty() || was_never_backed_up) {
             ErrorSubcode::BackupNotFound
         } else {
@@ -159,7 +161,7 @@ fn choose_among(
     let (backup, warning) = match (query.backup, query.at) {
         (Some(prefix), _) => (history.find(prefix)?, None),
         (None, Some(_)) => (*newest, None),
-        (None, None) => choose_default(state, &history, newest, recorded)?,
+        (None, None) => choose_default_backup(state, &history, newest, recorded)?,
     };
 
     if backup.is_dump && !query.is_dump && !state.supports(Feature::ApplicationRecovery) {
@@ -171,49 +173,4 @@ fn choose_among(
     permit_volumes(state, who, backup.volumes.iter().map(|stored| &stored.volume))?;
     let volume_name = backup.find_volume(id).map_or(&name, |stored| &stored.volume.name).clone();
     Ok(ChosenBackup { backup: backup.clone(), volume_name, warning })
-}
-
-/// Chooses the backup for a request that names neither one nor a time, and says what speaks against
-/// it. `recorded` is the time of the newest backup that the state knows.
-fn choose_default<'a>(
-    state: &State,
-    history: &BackupHistory<'a>,
-    newest: &'a VolumeBackup,
-    recorded: Option<Timestamp>,
-) -> Result<(&'a VolumeBackup, Option<String>), ApiError> {
-    let BackupHistory { id, name, .. } = history;
-    let Some(current) = find_current(state, name) else {
-        return Ok((newest, history.check_namesake(newest)?));
-    };
-    let is_replaced = |backup: &VolumeBackup| history.is_replaced(backup, &current, recorded);
-    let mut backups = history.backups.iter().copied();
-    let own = backups.rfind(|backup| history.is_of(backup, &current) && !is_replaced(backup));
-
-    // A recovery continues the lost data. Whoever restores a volume that is at hand may be undoing
-    // an earlier restore, and gets the newest backup, as in 0.1.2.
-    let is_lost = state.backup_status(name).is_some_and(|own| state.has_lost_data(&own.volume));
-    let related = history.find_newest(Some(&current));
-    let chosen = own.filter(|_| is_lost).or(related).unwrap_or(newest);
-    let namesake = history.check_namesake(chosen)?;
-
-    let warning = if !history.is_of(chosen, &current) {
-        Some(format!("the backup is of another volume that had the name {id}"))
-    } else if is_replaced(chosen) {
-        let other = own.map(|own| format!("; `--at {}` takes one without them", own.taken_at));
-        let other = other.unwrap_or_default();
-        Some(format!("the backup has writes that were later set aside from {id}{other}"))
-    } else if chosen.id != newest.id {
-        Some(format!("a newer backup of {id} has other data; `--at {}` takes it", newest.taken_at))
-    } else {
-        namesake
-    };
-    Ok((chosen, warning))
-}
-
-/// Returns the data that a volume has, or for which its services wait.
-pub(super) fn find_current(state: &State, name: &str) -> Option<Lineage> {
-    if state.is_awaited_volume(name) {
-        return state.backup_status(name)?.lineage.clone();
-    }
-    Some(state.used_volume(name)?.data_lineage())
 }
