@@ -59,6 +59,12 @@ impl From<OperatorAction> for pb::OperatorAction {
             Action::Move { volume } => of_name("move", volume.as_str()),
             Action::Promote { volume } => of_name("promote", volume.as_str()),
             Action::Restore { volume } => of_name("restore", volume.as_str()),
+            Action::RestoreBackup { volume, backup } => {
+                Self { value: backup.to_string(), ..of_name("restore_backup", volume.as_str()) }
+            }
+            Action::RestoreCopy { volume, copy } => {
+                Self { value: copy.to_string(), ..of_name("restore_copy", volume.as_str()) }
+            }
             Action::RestoreLost { deployment } => of_deployment("restore_lost", &deployment),
             Action::Adopt { volume, node } => {
                 Self { node: Some(node.to_string()), ..of_name("adopt", volume.as_str()) }
@@ -151,6 +157,10 @@ impl TryFrom<pb::OperatorAction> for OperatorAction {
             "move" => Self::Move { volume: name.into() },
             "promote" => Self::Promote { volume: name.into() },
             "restore" => Self::Restore { volume: name.into() },
+            "restore_backup" => {
+                Self::RestoreBackup { volume: name.into(), backup: message.value.into() }
+            }
+            "restore_copy" => Self::RestoreCopy { volume: name.into(), copy: message.value.into() },
             "restore_lost" => Self::RestoreLost { deployment: deployment()? },
             "adopt" => Self::Adopt { volume: name.into(), node: node()? },
             "forget" => Self::Forget { volume: name.into() },

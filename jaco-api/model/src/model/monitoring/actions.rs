@@ -4,7 +4,9 @@ use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{CopyId, DeploymentName, Hazard, NodeName, RepoName, ServiceName, VolumeId};
+use crate::model::{
+    CopyId, DeploymentName, Hazard, NodeName, RepoName, ServiceName, VolumeBackupId, VolumeId,
+};
 
 /// A command of `jaco`, with its arguments. It displays as a line that can be pasted into a shell.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +63,10 @@ pub enum OperatorAction {
     Promote { volume: VolumeId },
     /// Replaces a volume with its newest backup.
     Restore { volume: VolumeId },
+    /// Replaces a volume with one of its backups.
+    RestoreBackup { volume: VolumeId, backup: VolumeBackupId },
+    /// Replaces a volume with one of its copies.
+    RestoreCopy { volume: VolumeId, copy: CopyId },
     /// Restores the volumes of a deployment that are missing, or whose node is down.
     RestoreLost { deployment: DeploymentName },
     /// Uses the volume that a node already has.
@@ -173,6 +179,12 @@ impl fmt::Display for OperatorAction {
             Self::Move { volume } => write!(f, "volume move {}", quote(volume)),
             Self::Promote { volume } => write!(f, "volume promote {}", quote(volume)),
             Self::Restore { volume } => write!(f, "volume restore {}", quote(volume)),
+            Self::RestoreBackup { volume, backup } => {
+                write!(f, "volume restore {} --backup {}", quote(volume), quote(backup))
+            }
+            Self::RestoreCopy { volume, copy } => {
+                write!(f, "volume restore {} --copy {}", quote(volume), quote(copy))
+            }
             Self::RestoreLost { deployment } => write!(f, "volume restore {deployment} --lost"),
             Self::Adopt { volume, node } => {
                 write!(f, "volume adopt {} --node {node}", quote(volume))

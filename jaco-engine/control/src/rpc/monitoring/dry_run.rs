@@ -308,6 +308,14 @@ impl<'a> DryRun<'a> {
             Action::Move { volume } => of_volume(TransferKind::Move, volume),
             Action::Promote { volume } => of_volume(TransferKind::Failover, volume),
             Action::Restore { volume } => of_volume(TransferKind::Restore, volume),
+            Action::RestoreBackup { volume, backup } => pb::StartTransfersRequest {
+                backup: Some(backup.to_string()),
+                ..of_volume(TransferKind::Restore, volume)
+            },
+            Action::RestoreCopy { volume, copy } => pb::StartTransfersRequest {
+                copy: Some(copy.to_string()),
+                ..of_volume(TransferKind::Restore, volume)
+            },
             Action::Undelete { volume, copy } => pb::StartTransfersRequest {
                 trash: true,
                 copy: Some(copy.to_string()),
