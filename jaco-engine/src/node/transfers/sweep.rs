@@ -7,7 +7,6 @@ use std::{
     collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
 use jaco_api::model::{
@@ -31,8 +30,6 @@ use crate::{
 
 /// The owner of found data whose name does not tell one.
 const UNKNOWN_OWNER: &str = "unknown";
-/// The time for which a restored cluster with older members keeps copies that it does not know.
-const RESTORE_GRACE: Duration = Duration::from_hours(7 * 24);
 
 /// The directories that a sweep could not handle, with the reasons.
 pub(super) type SweepFailures = BTreeMap<PathBuf, CopyError>;
@@ -117,9 +114,9 @@ impl Sweep<'_> {
     }
 
     fn may_predate_restore(&self, directory: &Path) -> bool {
-        let restored_at = Timestamp(self.state.incarnation() * 1000);
+        let restored_at = self.state.restored_at();
         let modified = fs::metadata(directory).and_then(|status| status.modified());
-        self.now.since(restored_at) < RESTORE_GRACE
+        self.state.is_recently_restored(self.now)
             && modified.is_ok_and(|at| at < restored_at.to_system_time())
     }
 

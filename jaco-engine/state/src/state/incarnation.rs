@@ -5,14 +5,18 @@
 //! time of the restoration, in seconds since 1970. No cluster gives out a number each second for all that time. Only
 //! raft indexes and positions of events rise faster: they have a million numbers for each second.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use jaco_model::model::{Deployment, Feature, Node, NodeId, Replica, Subnet, SubnetKey, Volume};
+use jaco_model::model::{
+    Deployment, Feature, Node, NodeId, Replica, Subnet, SubnetKey, Timestamp, Volume,
+};
 
 use super::{ReplicaVolume, State, Table, VolumeRecord};
 
 /// Number of raft indexes, and of positions of events, for each second since 1970.
 const POSITIONS_PER_SECOND: u64 = 1 << 20;
+/// The time for which a restored cluster expects to find data that its backup does not know.
+const RESTORE_GRACE: Duration = Duration::from_hours(7 * 24);
 
 /// Returns the first raft index, and the first position of an event, that follows a restoration.
 pub(crate) fn first_position(incarnation: u64) -> u64 {
@@ -24,6 +28,18 @@ impl State {
     #[must_use]
     pub fn incarnation(&self) -> u64 {
         self.cluster.as_ref().map_or(0, |cluster| cluster.incarnation)
+    }
+
+    /// Returns the time of the last restoration, or the start of 1970.
+    #[must_use]
+    pub fn restored_at(&self) -> Timestamp {
+        Timestamp(self.incarnation() * 1000)
+    }
+
+    /// Returns whether the cluster was restored within the last week.
+    #[must_use]
+    pub fn is_recently_restored(&self, now: Timestamp) -> bool {
+        self.incarnation() > 0 && now.since(self.restored_at()) < RESTORE_GRACE
     }
 
     /// Returns whether a number belongs to a node that has not joined since the cluster was restored. Such a node must not be

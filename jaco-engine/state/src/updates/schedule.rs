@@ -117,7 +117,7 @@ pub fn find_due_window(state: &State, row: &Deployment, now: Timestamp) -> Optio
         state.updates(&row.name).last_window,
         state.revision_before_scaling(&row.name, row.revision)?.at,
         state.update_settings().changed_at,
-        Timestamp(state.incarnation() * 1000),
+        state.restored_at(),
     ];
     let start = starts.into_iter().map(|start| discard_future(start, now)).max()?;
 

@@ -1,4 +1,4 @@
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use jaco_api::model::TransferKind;
 use tempfile::TempDir;
@@ -125,7 +125,8 @@ fn with_older_members_a_restored_cluster_keeps_the_directories_from_before_for_a
     let mut store = Store::new(World::new(&["a"]));
     store.world.restore_on("a");
     assert!(!store.world.state().supports(Feature::DataLineage));
-    let restored_at = Timestamp(store.world.state().incarnation() * 1000);
+    let restored_at = store.world.state().restored_at();
+    let week = Duration::from_hours(7 * 24);
 
     let add_modified = |id, at: SystemTime| {
         let directory = store.add_directory(id, true);
@@ -135,9 +136,9 @@ fn with_older_members_a_restored_cluster_keeps_the_directories_from_before_for_a
     let older = add_modified("older", restored_at.to_system_time() - Duration::from_secs(1));
     let newer = add_modified("newer", restored_at.to_system_time());
 
-    store.sweep_at(restored_at.after(RESTORE_GRACE - Duration::from_secs(1)));
+    store.sweep_at(restored_at.after(week - Duration::from_secs(1)));
     assert_eq!((older.exists(), newer.exists()), (true, false));
-    store.sweep_at(restored_at.after(RESTORE_GRACE));
+    store.sweep_at(restored_at.after(week));
     assert!(!older.exists());
 }
 

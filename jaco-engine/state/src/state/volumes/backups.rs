@@ -23,7 +23,7 @@ impl State {
     /// Returns the time after which the schedule owes a volume its next backup. A restored cluster
     /// catches up on none.
     pub(crate) fn start_of_backup_period(&self, attempted_at: Timestamp) -> Timestamp {
-        attempted_at.max(Timestamp(self.incarnation() * 1000))
+        attempted_at.max(self.restored_at())
     }
 
     /// Returns whether the backups of a volume's group include its files.
