@@ -6,7 +6,8 @@ use super::{
 };
 use crate::{
     model::{
-        BackedUpVolume, BackupCoverage, ProtectionGap, Timestamp, VolumeBackup, VolumeBackupStatus,
+        BackedUpVolume, BackupCoverage, ProtectionGap, SucceedingBackup, Timestamp, VolumeBackup,
+        VolumeBackupStatus,
     },
     pb,
 };
@@ -85,6 +86,7 @@ impl From<VolumeBackupStatus> for pb::VolumeBackupStatus {
             repository: v.repository,
             dump: v.is_dump,
             on_network: v.is_on_network,
+            successor: v.successor.map(|own| (*own).into()),
             coverage: v
                 .coverage
                 .map(|own| pb::BackupCoverage { lineage: own.lineage, taken_at: own.taken_at.0 }),
@@ -109,10 +111,34 @@ impl TryFrom<pb::VolumeBackupStatus> for VolumeBackupStatus {
             repository: m.repository,
             is_dump: m.dump,
             is_on_network: m.on_network,
+            successor: m.successor.map(TryInto::try_into).transpose()?.map(Box::new),
             coverage: m.coverage.map(|own| BackupCoverage {
                 lineage: own.lineage,
                 taken_at: Timestamp(own.taken_at),
             }),
+        })
+    }
+}
+
+impl From<SucceedingBackup> for pb::SucceedingBackup {
+    fn from(v: SucceedingBackup) -> Self {
+        Self {
+            id: v.id,
+            taken_at: v.taken_at.0,
+            lineage: Some(v.lineage.into()),
+            replaced: v.replaced,
+        }
+    }
+}
+
+impl TryFrom<pb::SucceedingBackup> for SucceedingBackup {
+    type Error = InvalidMessage;
+    fn try_from(m: pb::SucceedingBackup) -> Result<Self, InvalidMessage> {
+        Ok(Self {
+            id: m.id,
+            taken_at: Timestamp(m.taken_at),
+            lineage: m.lineage.unwrap_or_default().try_into()?,
+            replaced: m.replaced,
         })
     }
 }

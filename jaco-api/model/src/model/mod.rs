@@ -207,8 +207,8 @@ pub(crate) use version::is_short_commit;
 pub use version::{NodeVersion, release_numbers};
 pub use virtual_address::{VirtualAddress, VirtualAddressKey};
 pub use volumes::backup::{
-    BackedUpVolume, BackupChange, BackupCoverage, ProtectionGap, VolumeBackup, VolumeBackupList,
-    VolumeBackupStatus,
+    BackedUpVolume, BackupChange, BackupCoverage, ProtectionGap, SucceedingBackup, VolumeBackup,
+    VolumeBackupList, VolumeBackupStatus,
 };
 pub use volumes::copy_policy::{
     AnonymousPolicies, BackupPolicy, CopyConsistency, CopyHookPoint, CopyPolicy, FailoverPolicy,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{BackupSettings, DeploymentName, NodeId},
+    model::{BackupSettings, DeploymentName, NodeId, VolumeBackupList},
     pb,
 };
 use tokio::time::Instant;
@@ -122,5 +122,9 @@ pub trait TakeBackup: Send + Sync + 'static {
     /// When the result cannot be recorded.
     async fn drill(&self, _: &DeploymentName) -> Result<(), ApiError> {
         Err(ApiError::new(ErrorCode::Internal, "this node cannot run drills"))
+    }
+    /// Lists the backups of all volumes, except on nodes that are down. By default, there are none.
+    async fn list_volume_backups(&self) -> VolumeBackupList {
+        VolumeBackupList::default()
     }
 }

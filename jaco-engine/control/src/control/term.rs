@@ -11,8 +11,8 @@ use super::{
     driver::{Task, TaskStatus, drive},
     former_hosts::FormerHosts,
     tasks::{
-        AddressAssigner, Announce, CronTask, Drills, FormerMembers, KeyRotation, Liveness,
-        MembersTask, PreviewExpiry, Rebalance, Schedule, ScheduledBackups, Subnets,
+        AddressAssigner, Announce, CronTask, Drills, FormerBackups, FormerMembers, KeyRotation,
+        Liveness, MembersTask, PreviewExpiry, Rebalance, Schedule, ScheduledBackups, Subnets,
     },
 };
 
@@ -140,6 +140,9 @@ fn start_tasks(
             propose: Arc::clone(&propose),
             clock: Arc::clone(&clock),
         });
+        if state.newest().incarnation() > 0 {
+            tasks.start(FormerBackups::new(backups.clone(), propose.clone(), clock.clone()));
+        }
         tasks.start(ScheduledBackups::new(backups, propose, clock, state));
     }
     if let Some(issuer) = options.issuer.clone() {

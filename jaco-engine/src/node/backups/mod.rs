@@ -27,7 +27,7 @@ use aws_lc_rs::hmac;
 use jaco_api::error::ErrorCode;
 use jaco_api::{
     error::ApiError,
-    model::{BackupSettings, BackupTarget, DeploymentName, Timestamp},
+    model::{BackupSettings, BackupTarget, DeploymentName, Timestamp, VolumeBackupList},
     pb,
     sync::LockExt as _,
 };
@@ -98,6 +98,10 @@ impl TakeBackup for BackupTargets {
 
     async fn drill(&self, deployment: &DeploymentName) -> Result<(), ApiError> {
         rpc::run_drill(&self.api, &self.membership, deployment).await
+    }
+
+    async fn list_volume_backups(&self) -> VolumeBackupList {
+        rpc::read_reachable_repositories(&self.api, &self.membership.state.newest(), &[]).await
     }
 }
 

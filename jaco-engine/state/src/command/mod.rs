@@ -90,6 +90,7 @@ pub use volumes::NoteVolumes;
 pub use volumes::backup_changes::RecordBackupChange;
 pub use volumes::bind_to_volumes;
 pub use volumes::findings::{ExamineVolumes, ReportStore, VolumeFinding};
+pub use volumes::former_backups::RecordFormerBackups;
 pub use volumes::records::STORAGE_CHANGED;
 pub use volumes::records::{AdoptVolumes, ApplyWithVolumes, ForgetVolume, RecordVolumes};
 pub use volumes::removal::VolumeRemoval;
@@ -261,6 +262,8 @@ commands! {
     UpdateRepo(Box<UpdateRepo>),
     /// Records a check of images, starts an update, or restores a safety point.
     UpdateImages(Box<UpdateImages>),
+    /// Tells a restored cluster of the backups that the original one has taken.
+    RecordFormerBackups(RecordFormerBackups),
 }
 
 /// The result of applying a command.

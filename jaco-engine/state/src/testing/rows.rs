@@ -126,7 +126,8 @@ impl VolumeRows {
 
     /// Pretends that the cluster was restored from a backup.
     pub(crate) fn mark_restored(&mut self) {
-        Arc::make_mut(self.state.cluster.as_mut().expect("it is a cluster")).incarnation = 1;
+        Arc::make_mut(self.state.cluster.as_mut().expect("it is a cluster")).incarnation =
+            NOW.0 / 1000 + 1;
     }
 
     pub(crate) fn set_source_condition(&mut self, condition: NodeCondition) {

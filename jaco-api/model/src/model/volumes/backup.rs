@@ -167,6 +167,24 @@ pub struct VolumeBackupStatus {
     #[doc(hidden)]
     #[serde(skip)]
     pub coverage: Option<BackupCoverage>,
+    /// The newest backup of the original cluster, if that had replaced the volume's data.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub successor: Option<Box<SucceedingBackup>>,
+}
+
+/// A backup of the data that had replaced a volume before its cluster was restored.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SucceedingBackup {
+    /// The id of the snapshot.
+    pub id: String,
+    /// The instant that it shows.
+    pub taken_at: Timestamp,
+    /// The data in it.
+    pub lineage: Lineage,
+    /// The id of the lineage that the restored cluster has instead.
+    pub replaced: String,
 }
 
 /// The data of which a volume has a backup. After a restore, that need not be the newest backup.
@@ -198,6 +216,7 @@ impl VolumeBackupStatus {
             is_dump: false,
             is_on_network: false,
             coverage: None,
+            successor: None,
         }
     }
 

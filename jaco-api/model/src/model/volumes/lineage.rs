@@ -55,6 +55,12 @@ impl Lineage {
         Self { origin: self.origin.clone(), parent, ..Self::new(seed, instant, creator) }
     }
 
+    /// Returns whether `other` is this lineage, its parent or its first ancestor. It records no others.
+    #[must_use]
+    pub fn refers_to(&self, other: &Self) -> bool {
+        self.id == other.id || self.origin == other.id || self.parent.as_ref() == Some(&other.id)
+    }
+
     /// Returns whether both descend from the same empty volume.
     #[must_use]
     pub fn is_related_to(&self, other: &Self) -> bool {

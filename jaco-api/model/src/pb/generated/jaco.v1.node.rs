@@ -6994,7 +6994,7 @@ pub struct LogEntry {
     /// Numbers below 16 are reserved for the fields above.
     #[prost(
         oneof = "log_entry::Command",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71"
     )]
     pub command: ::core::option::Option<log_entry::Command>,
 }
@@ -7114,6 +7114,8 @@ pub mod log_entry {
         UpdateRepo(super::UpdateRepo),
         #[prost(message, tag = "70")]
         UpdateImages(super::UpdateImages),
+        #[prost(message, tag = "71")]
+        RecordFormerBackups(super::RecordFormerBackups),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7443,7 +7445,7 @@ pub struct ReportStore {
     /// The copies that the state lacks.
     #[prost(message, repeated, tag = "3")]
     pub found: ::prost::alloc::vec::Vec<VolumeCopy>,
-    /// The ids of the standing copies whose files are gone.
+    /// The ids of the copies whose files are gone.
     #[prost(string, repeated, tag = "4")]
     pub vanished: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The paths of the repositories on the node's own disk whose backups are gone.
@@ -7857,6 +7859,12 @@ pub struct RecordBackupChange {
     /// The newest backup that is left of each of its volumes.
     #[prost(message, repeated, tag = "3")]
     pub newest: ::prost::alloc::vec::Vec<VolumeBackup>,
+}
+/// Tells a restored cluster of the backups that the original one has taken.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecordFormerBackups {
+    #[prost(message, repeated, tag = "1")]
+    pub backups: ::prost::alloc::vec::Vec<VolumeBackup>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportStandby {

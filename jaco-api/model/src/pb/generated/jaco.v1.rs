@@ -12772,6 +12772,21 @@ pub struct VolumeBackupStatus {
     pub on_network: bool,
     #[prost(message, optional, tag = "14")]
     pub coverage: ::core::option::Option<BackupCoverage>,
+    #[prost(message, optional, tag = "15")]
+    pub successor: ::core::option::Option<SucceedingBackup>,
+}
+/// A backup of the data that had replaced a volume before its cluster was restored.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SucceedingBackup {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub taken_at: u64,
+    #[prost(message, optional, tag = "3")]
+    pub lineage: ::core::option::Option<Lineage>,
+    /// The id of the lineage that the restored cluster has instead.
+    #[prost(string, tag = "4")]
+    pub replaced: ::prost::alloc::string::String,
 }
 /// The data of which a volume has a backup.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -69,6 +69,7 @@ pub(crate) fn permit_command(
         Command::UpdateRepo(_) => Ok(()),
         Command::InitCluster(_)
         | Command::RecordBackupChange(_)
+        | Command::RecordFormerBackups(_)
         | Command::PurgeVolumes(_)
         | Command::RecordTrash(_)
         | Command::ReportStore(_)

@@ -253,6 +253,9 @@ fn commands() -> Vec<Command> {
             change: jaco_model::model::BackupChange::Remove,
             newest: vec![Default::default()],
         }),
+        Command::RecordFormerBackups(crate::command::RecordFormerBackups {
+            backups: vec![Default::default()],
+        }),
         Command::ReportStandby(crate::command::ReportStandby {
             copy: "5f2c01d9a7e3".to_owned(),
             node: name("b"),
@@ -449,10 +452,11 @@ fn commands() -> Vec<Command> {
             Command::UpdateEdge(_) => 68,
             Command::UpdateRepo(_) => 69,
             Command::UpdateImages(_) => 70,
+            Command::RecordFormerBackups(_) => 71,
             Command::Tick(_) => 60,
         })
         .collect();
-    assert_eq!(kinds.len(), 54, "one of each command");
+    assert_eq!(kinds.len(), 55, "one of each command");
     all
 }
 

@@ -56,6 +56,7 @@ impl RecordBackupChange {
     fn fall_back(&self, state: &State, status: &mut VolumeBackupStatus) {
         let removed = self.backup.taken_at;
         status.coverage.take_if(|coverage| coverage.taken_at == removed);
+        status.successor.take_if(|successor| successor.id == self.backup.id);
         if status.taken_at != Some(removed) {
             return;
         }

@@ -3,6 +3,7 @@
 pub(super) mod backup_changes;
 pub(super) mod data_loss;
 pub(super) mod findings;
+pub(super) mod former_backups;
 pub(super) mod kept_writers;
 pub(super) mod leftovers;
 pub(super) mod records;

@@ -110,7 +110,7 @@ impl State {
     }
 
     /// Lists the complete copies of a volume that are not just a step of a transfer.
-    fn list_complete_copies(&self, name: &str) -> impl Iterator<Item = &VolumeCopy> {
+    pub(super) fn list_complete_copies(&self, name: &str) -> impl Iterator<Item = &VolumeCopy> {
         self.copies().filter(move |copy| {
             matches!(copy.role, CopyRole::Standing | CopyRole::Previous | CopyRole::Diverged)
                 && copy.taken_at.is_some()
@@ -136,7 +136,7 @@ impl State {
 
     /// Returns the lineage that a volume has, or had last. It is unknown if hosts have brought all
     /// its copies from another cluster.
-    pub(super) fn find_last_lineage(&self, name: &str) -> Option<Lineage> {
+    pub(crate) fn find_last_lineage(&self, name: &str) -> Option<Lineage> {
         if self.is_awaited_volume(name) {
             return self.backup_status(name)?.lineage.clone();
         }
@@ -158,7 +158,7 @@ impl State {
 
         // Lineages are read from disks, so they may form a cycle.
         let mut line = iter::successors(Some(data), find_parent).take(known.len() + 1);
-        line.any(|own| own.id == ancestor.id || own.parent.as_ref() == Some(&ancestor.id))
+        line.any(|own| own.refers_to(ancestor))
     }
 
     /// Lists the deleted volumes that their node must still move into the trash with this id.

@@ -63,7 +63,9 @@ impl State {
             remedies.push(Remedy::new(OperatorAction::Adopt { volume: id.clone(), node }, effect));
         }
 
-        let backed_up_at = self.backup_status(&volume.name).and_then(|status| status.taken_at);
+        let recorded_at = self.backup_status(&volume.name).and_then(|status| status.taken_at);
+        let own_backup = self.find_own_backup(&volume.name);
+        let backed_up_at = recorded_at.max(own_backup);
         let promotable = self.find_promotable_copy(&volume.name);
         if let Some(copy) = promotable
             && let Some(taken_at) = copy.taken_at.filter(|at| Some(*at) >= backed_up_at)
@@ -73,7 +75,7 @@ impl State {
             remedies.push(Remedy::new(OperatorAction::Promote { volume: id.clone() }, effect));
         }
         if backed_up_at.is_some() {
-            let effect = match self.find_own_backup(&volume.name) {
+            let effect = match own_backup {
                 Some(taken_at) => format!("uses the last backup, from {taken_at}"),
                 None => "uses a backup, but the newest is of data that was replaced".to_owned(),
             };
@@ -96,26 +98,19 @@ impl State {
     /// unless the newest backup is known to have other data.
     pub(crate) fn find_own_backup(&self, name: &str) -> Option<Timestamp> {
         let status = self.backup_status(name)?;
+        let last = self.find_last_lineage(name);
+        if let Some(successor) = self.find_succeeding_backup(name)
+            && Some(successor.taken_at) > status.taken_at
+            && last.as_ref().is_some_and(|last| last.is_related_to(&successor.lineage))
+        {
+            return Some(successor.taken_at);
+        }
+
         let newest = status.taken_at?;
-        match find_coverage(status).zip(self.find_last_lineage(name)) {
+        match find_coverage(status).zip(last) {
             Some((covered, last)) => (covered.lineage == last.id).then_some(covered.taken_at),
             None => Some(newest),
         }
-    }
-
-    /// Returns a spare that has succeeded a volume in use. A restored cluster expects each volume
-    /// where its backup has it, even if a failover or a restore has replaced it since.
-    pub(crate) fn find_succeeding_spare(&self, used: &VolumeRecord) -> Option<&VolumeRecord> {
-        let name = &used.volume.name;
-        let own = used.data_lineage();
-        let succeeds = |spare: &&VolumeRecord| {
-            let data = spare.data_lineage();
-            data.id != own.id && self.continues_lineage(name, &data, &own)
-        };
-
-        let records = self.volume_records_named(name).map(|record| &**record);
-        let mut spares = records.filter(|own| own.spare && own.has_data() && !own.volume.removing);
-        spares.find(succeeds).filter(|_| self.incarnation() > 0 && used.has_data())
     }
 
     /// Lists the volumes of a deployment that its services use or wait for, and that a restore can
@@ -156,7 +151,7 @@ impl State {
         }
 
         // An application that has some of its data may be able to serve, and is left to it.
-        let restored_at = Timestamp(self.incarnation() * 1000);
+        let restored_at = self.restored_at();
         let mut statuses = self
             .backup_statuses()
             .filter(|status| status.volume.deployment == *deployment && status.taken_at.is_some())

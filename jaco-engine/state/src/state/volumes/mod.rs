@@ -8,6 +8,7 @@ pub(super) mod instant;
 mod losses;
 pub(super) mod of_replicas;
 pub(super) mod protection;
+mod successors;
 pub(super) mod transfers;
 
 use std::{collections::BTreeSet, sync::Arc};

@@ -18,6 +18,7 @@ mod repos;
 mod rollouts;
 mod schedules;
 mod services;
+mod successors;
 #[cfg(test)]
 mod tests;
 mod tracker;

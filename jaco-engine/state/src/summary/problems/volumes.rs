@@ -7,7 +7,7 @@ use jaco_model::model::{
     Remedy, Timestamp, Timetable, TransferKind, VolumeCopy, VolumeRef,
 };
 
-use super::{Symptom, nodes::identify_outage};
+use super::{Symptom, nodes::identify_outage, successors::check_successors};
 use crate::{
     scheduler::backups::has_better_place,
     state::{State, VolumeRecord},
@@ -41,8 +41,7 @@ pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
         // There are two while the copy changes its node.
         let copy = list_standing_copies(state, &volume).min_by_key(|copy| copy.error.is_none());
 
-        let symptom = check_succession(state, &volume, record)
-            .or_else(|| check_backup(state, &volume, now))
+        let symptom = check_backup(state, &volume, now)
             .or_else(|| check_standby(state, &volume, copy, now))
             .or_else(|| check_copy(&volume, copy?))
             .or_else(|| check_place(state, record, now))
@@ -66,6 +65,7 @@ pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
     }
 
     found.extend(check_failovers(state, now));
+    found.extend(check_successors(state, now));
     found
 }
 
@@ -94,24 +94,6 @@ pub(super) fn check_drills(state: &State) -> impl Iterator<Item = Symptom> {
 fn describe_volume(volume: &VolumeRef, title: String, since: Timestamp) -> Symptom {
     let subject = ProblemSubject::Volume(volume.volume_id());
     Symptom::new(ProblemKind::Backup, subject, title, since).affecting([&volume.deployment])
-}
-
-/// Reports a volume whose services have returned to data that had already been replaced.
-fn check_succession(state: &State, volume: &VolumeRef, record: &VolumeRecord) -> Option<Symptom> {
-    let spare = state.find_succeeding_spare(record)?;
-    let node = state.node_name(spare.volume.node);
-    let id = &volume.id;
-    let title = format!("{node} has writes that {id} lacks");
-    let cause = format!(
-        "its data was replaced after the backup from which the cluster was restored; if you do \
-         not need the spare, `jaco volume remove {id} --node {node}` deletes it"
-    );
-
-    let subject = ProblemSubject::Volume(volume.volume_id());
-    let restored_at = Timestamp(state.incarnation() * 1000);
-    let symptom = Symptom::new(ProblemKind::Failover, subject, title, restored_at);
-    let adoption = OperatorAction::Adopt { volume: volume.volume_id(), node };
-    Some(symptom.affecting([&volume.deployment]).with_advice(cause, adoption))
 }
 
 fn check_backup(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Symptom> {

@@ -173,7 +173,7 @@ fn may_have_backup(state: &State, record: &VolumeRecord) -> bool {
             return false;
         }
     }
-    if status.is_some() {
+    if status.is_some() || state.find_succeeding_backup(&volume.name).is_some() {
         return true;
     }
 

@@ -1,0 +1,132 @@
+//! Tells a restored cluster of the backups that the original one has taken.
+//!
+//! The restored state is older than some of them. They either protect a volume better than the state
+//! says, or show that its data had been replaced.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jaco_model::{
+    convert::InvalidMessage,
+    model::{Lineage, SucceedingBackup, VolumeBackup, VolumeBackupStatus, VolumeRef},
+    pb,
+};
+
+use super::transfers::backups::set_newest;
+use crate::{
+    command::{Outcome, rejection::Rejection},
+    state::{State, Transaction, first_position, row::Row},
+};
+
+/// Updates the results of backups from what the repositories have.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecordFormerBackups {
+    /// The newest backup of each lineage, the oldest first.
+    pub backups: Vec<VolumeBackup>,
+}
+
+impl RecordFormerBackups {
+    /// Creates a command for each deployment from a list of all backups, the oldest first.
+    #[must_use]
+    pub fn from_list(state: &State, all: Vec<VolumeBackup>) -> Vec<Self> {
+        // The original cluster may still run, and its later writes never were this cluster's.
+        let is_former = |backup: &VolumeBackup| {
+            backup.sequence < Some(first_position(state.incarnation()))
+                && backup.taken_at < state.restored_at()
+        };
+
+        let mut seen = BTreeSet::new();
+        let mut by_deployment: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for backup in all.into_iter().rev().filter(|own| is_former(own) && !own.is_damaged) {
+            let mut is_newest = false;
+            for stored in &backup.volumes {
+                is_newest |= seen.insert(backup.lineages.of(&stored.volume.name).id);
+            }
+            if is_newest {
+                let owner = backup.volumes[0].volume.deployment.clone();
+                by_deployment.entry(owner).or_default().insert(0, backup);
+            }
+        }
+        by_deployment.into_values().map(|backups| Self { backups }).collect()
+    }
+
+    /// Returns the statuses that the command would change, with their new values.
+    #[must_use]
+    pub fn list_changes(&self, state: &State) -> Vec<VolumeBackupStatus> {
+        let stored = self.backups.iter().flat_map(|backup| &backup.volumes);
+        let names: BTreeSet<_> = stored.map(|own| &own.volume.name).collect();
+        names.into_iter().filter_map(|name| self.revise_status(state, name)).collect()
+    }
+
+    /// Returns the new status of a volume that the cluster has or awaits, if it differs.
+    fn revise_status(&self, state: &State, name: &str) -> Option<VolumeBackupStatus> {
+        let volume = find_volume(state, name)?;
+        let data = state.find_last_lineage(name)?;
+        let old = state.backup_status(name).cloned().unwrap_or(VolumeBackupStatus::new(volume));
+        let history = Vec::from_iter(self.backups.iter().filter(|b| b.find_volume(name).is_some()));
+        let mut status = old.clone();
+
+        let own = history.iter().rfind(|backup| backup.lineages.of(name).id == data.id);
+        if let Some(own) = own.filter(|own| Some(own.taken_at) > old.taken_at) {
+            set_newest(state, &mut status, own, own.find_volume(name)?);
+            status.count += 1;
+            status.lineage = Some(data.clone());
+            if own.taken_at > status.attempted_at {
+                status.attempted_at = own.taken_at;
+                status.error = None;
+            }
+        }
+
+        // The list lacks the repositories that could not be read, so it takes nothing back.
+        let known_at = old.successor.as_ref().map(|known| known.taken_at);
+        if let Some(found) = find_successor(&history, name, &data)
+            && Some(found.taken_at) >= known_at
+        {
+            status.successor = Some(Box::new(found));
+        }
+        (status != old).then_some(status)
+    }
+
+    pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
+        for revised in self.list_changes(tx.view()) {
+            tx.update_backup_status(&revised.volume.clone(), |status| *status = revised);
+        }
+        Ok(Outcome::Done)
+    }
+}
+
+fn find_volume(state: &State, name: &str) -> Option<VolumeRef> {
+    if state.is_awaited_volume(name) {
+        return Some(state.backup_status(name)?.volume.clone());
+    }
+    let record = state.used_volume(name).filter(|own| own.confirmed && !own.volume.removing)?;
+    Some(state.volume_ref(record))
+}
+
+/// Returns the newest backup of a volume if it has data that came after `data`. Times cannot show
+/// that, because restored data begins at the instant of its backup.
+fn find_successor(
+    history: &[&VolumeBackup],
+    name: &str,
+    data: &Lineage,
+) -> Option<SucceedingBackup> {
+    let newest = history.last()?;
+    let lineage = newest.lineages.of(name);
+    let has_existed = history.iter().any(|backup| backup.lineages.of(name).refers_to(data));
+    if lineage.id == data.id || !has_existed {
+        return None;
+    }
+
+    let id = newest.id.clone();
+    Some(SucceedingBackup { id, taken_at: newest.taken_at, lineage, replaced: data.id.clone() })
+}
+
+impl Row for RecordFormerBackups {
+    type Message = pb::RecordFormerBackups;
+    fn write(&self) -> pb::RecordFormerBackups {
+        pb::RecordFormerBackups { backups: self.backups.iter().cloned().map(Into::into).collect() }
+    }
+    fn read(m: pb::RecordFormerBackups) -> Result<Self, InvalidMessage> {
+        let backups = m.backups.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?;
+        Ok(Self { backups })
+    }
+}
