@@ -45,18 +45,7 @@ impl Shop {
     /// Backs up the state to a shared directory, destroys all hosts, and forms the cluster again.
     async fn rebuild_cluster(&mut self) {
         let backup = self.site.back_up_cluster().unwrap();
-        for at in self.site.hosts() {
-            self.site.switch_off(at).await;
-            self.site.destroy_disk(at).await;
-        }
-
-        self.site.restore_cluster(0, backup).await;
-        self.wait_until("a leader", |_| self.site.cluster.leader().is_some()).await;
-        for at in self.site.hosts().skip(1) {
-            self.site.join(at).await.unwrap();
-        }
-        self.wait_until("a whole cluster", |_| self.site.is_whole()).await;
-        sleep(Duration::from_secs(10)).await;
+        self.restore_cluster(backup, &[0, 1, 2]).await;
     }
 }
 

@@ -12,6 +12,7 @@ mod groups;
 mod hazards;
 mod installations;
 mod losses;
+mod restored_cluster;
 mod spares;
 mod substitutes;
 mod trash;
@@ -29,7 +30,7 @@ use jaco_client::{
 };
 use jaco_engine::{state::State, testing::cluster::host_name};
 use jaco_runtime::container::{ContainerStatus, label};
-use jaco_sim::ledger::Site;
+use jaco_sim::{ledger::Site, world::restore::ClusterBackup};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::sleep;
@@ -261,6 +262,24 @@ impl Shop {
     async fn give_up(&self, node: &NodeName) {
         self.client().remove_node(node, true).await.unwrap();
         self.wait_until("the removal", |state| state.node_named(node).is_none()).await;
+    }
+
+    /// Destroys the disks of some hosts, and forms the cluster again from a backup.
+    async fn restore_cluster(&mut self, backup: ClusterBackup, destroyed: &[usize]) {
+        for at in self.site.hosts() {
+            self.site.switch_off(at).await;
+        }
+        for at in destroyed {
+            self.site.destroy_disk(*at).await;
+        }
+
+        self.site.restore_cluster(0, backup).await;
+        self.wait_until("a leader", |_| self.site.cluster.leader().is_some()).await;
+        for at in self.site.hosts().skip(1) {
+            self.site.join(at).await.unwrap();
+        }
+        self.wait_until("a whole cluster", |_| self.site.is_whole()).await;
+        sleep(Duration::from_secs(10)).await;
     }
 
     async fn join(&mut self, node: &NodeName) {
