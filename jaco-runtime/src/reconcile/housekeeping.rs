@@ -192,7 +192,7 @@ impl SharedEngine {
                 Ok(()) => tracing::info!(network = name, "removed a network of another cluster"),
                 Err(error) if error.is_not_found() => {}
                 Err(error) => {
-                    tracing::warn!(network = name, %error, "cannot remove another cluster's network");
+                    tracing::warn!(network = name, %error, "another cluster's network stays");
                 }
             }
         }
