@@ -69,7 +69,8 @@ pub fn begin_incarnation(
     for transfer in backup.transfers() {
         tx.remove_transfer(&transfer.id);
     }
-    tx.forget_copies(|copy| copy.role == CopyRole::Temporary);
+    // A copy may have been completed since, and its node then reports it.
+    tx.forget_copies(|copy| copy.role == CopyRole::Temporary || copy.taken_at.is_none());
     tx.forget_tombstones(|_| true);
     tx.edit_edge().suspend();
     // Newer commits may not fit the restored data, and the original cluster may still deploy them.

@@ -104,7 +104,12 @@ impl Sweep<'_> {
     fn visit(&mut self, directory: &Path) -> Result<(), CopyError> {
         let name = directory.file_name().unwrap_or_default().to_string_lossy().into_owned();
         match judge(self.state, &self.report.node, &name) {
-            Verdict::Describe(copy) => write_description(directory, copy)?,
+            Verdict::Describe(copy) => match read_description(directory) {
+                Some(found) if self.state.has_missed_update(&found) => {
+                    self.report.found.push(found)
+                }
+                _ => write_description(directory, copy)?,
+            },
             Verdict::Keep => {}
             Verdict::Delete(Permit::OlderMembers) if self.may_predate_restore(directory) => {}
             Verdict::Delete(permit) => delete(directory, permit)?,

@@ -135,7 +135,12 @@ fn pending(state: &State, replica: &Replica) -> (ReplicaState, Option<Reason>) {
         let deployment = &replica.id.deployment;
         if reason.code == Some(ErrorCode::VolumeMissing) && state.awaits_recovery(deployment) {
             let restore = OperatorAction::RestoreLost { deployment: deployment.clone() };
-            reason.message += &format!("; `{restore}` brings it back");
+            // A promotion is offered only if its copy is at least as new as the backup.
+            let mut actions = super::protection::list_recoveries(state, replica)
+                .into_iter()
+                .map(|own| own.action);
+            let promotion = actions.find(|own| matches!(own, OperatorAction::Promote { .. }));
+            reason.message += &format!("; `{}` brings it back", promotion.unwrap_or(restore));
         }
         return (ReplicaState::Pending, Some(reason));
     }

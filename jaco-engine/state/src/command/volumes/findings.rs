@@ -47,7 +47,7 @@ pub struct ReportStore {
     pub node: NodeName,
     /// The directories with a tombstone that are gone.
     pub deleted: Vec<String>,
-    /// The copies that the state lacks.
+    /// The copies that the state lacks, or whose last update it has missed.
     pub found: Vec<VolumeCopy>,
     /// The ids of the copies whose files are gone.
     pub vanished: Vec<String>,
@@ -139,6 +139,11 @@ impl ReportStore {
 
         for copy in &self.found {
             let state = tx.view();
+            if state.has_missed_update(copy) {
+                tx.edit_copy(&copy.id, |row| row.taken_at = copy.taken_at);
+                continue;
+            }
+
             let is_known = state.copy(&copy.id).is_some()
                 || state.tombstones_on(&self.node).any(|row| row.directory == copy.id);
             if is_known || copy.node != self.node || state.node_named(&self.node).is_none() {
@@ -203,8 +208,9 @@ impl ReportStore {
             return;
         }
 
-        // An empty successor shows the loss until the next update has filled it.
-        let successor = Digest::of(format!("successor {id}").as_bytes()).short();
+        // An empty successor shows the loss until the next update has filled it. The index keeps
+        // its id apart from that of a real copy, if the same backup of the cluster is restored twice.
+        let successor = Digest::of(format!("successor {id} {}", state.index()).as_bytes()).short();
         let mut successor = VolumeCopy::new(&successor, copy.role, &copy.node, &copy.volumes);
         successor.lineages = copy.lineages.clone();
         successor.attempted_at = tx.at();

@@ -40,6 +40,16 @@ impl State {
         })
     }
 
+    /// Returns whether a node has found a later instant in a copy than its row has, because the
+    /// original cluster updated it after the backup from which this one was restored.
+    pub fn has_missed_update(&self, found: &VolumeCopy) -> bool {
+        let Some(row) = self.copy(&found.id) else { return false };
+        let has_same_data = row.node == found.node && row.lineages == found.lineages;
+        let is_later = row.taken_at.is_some() && row.taken_at < found.taken_at;
+        let is_former = found.taken_at < Some(self.restored_at());
+        has_same_data && is_later && is_former && self.supports(Feature::DataLineage)
+    }
+
     /// Returns the transfer that is reading a copy, which cannot be updated meanwhile.
     pub fn find_copy_reader(&self, copy: &VolumeCopy) -> Option<&VolumeTransfer> {
         self.transfers().find(|transfer| match transfer.phase {
