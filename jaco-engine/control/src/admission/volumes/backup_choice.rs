@@ -77,8 +77,13 @@ impl<'a> BackupHistory<'a> {
     }
 
     /// Checks that a backup is not just of a volume that has recently begun empty in place of the
-    /// one that the caller means. Returns a warning if that is unlikely but possible.
-    fn check_namesake(&self, chosen: &VolumeBackup) -> Result<Option<String>, ApiError> {
+    /// one that the caller means. Returns a warning if that is unlikely but possible, as when
+    /// the backup `recovers` the very data that was lost.
+    fn check_namesake(
+        &self,
+        chosen: &VolumeBackup,
+        recovers: bool,
+    ) -> Result<Option<String>, ApiError> {
         let Some(data) = self.find_lineage(chosen) else { return Ok(None) };
         let Some(at) = self.backups.iter().position(|backup| self.is_of(backup, &data)) else {
             return Ok(None);
@@ -96,7 +101,7 @@ impl<'a> BackupHistory<'a> {
         );
         let hint = format!("`--at {}` takes the earlier volume", earlier.taken_at);
         // Whoever backs a volume up by hand knows of it. Scripts do that before they restore it.
-        if chosen.is_manual || self.measure(chosen) > self.measure(earlier) {
+        if recovers || chosen.is_manual || self.measure(chosen) > self.measure(earlier) {
             return Ok(Some(format!("{message}; {hint}")));
         }
 
@@ -115,7 +120,7 @@ pub(crate) fn choose_default_backup<'a>(
 ) -> Result<(&'a VolumeBackup, Option<String>), ApiError> {
     let BackupHistory { id, name, .. } = history;
     let Some(current) = find_current_data(state, name) else {
-        return Ok((newest, history.check_namesake(newest)?));
+        return Ok((newest, history.check_namesake(newest, false)?));
     };
     let is_replaced = |backup: &VolumeBackup| history.is_replaced(backup, &current, recorded);
     let mut backups = history.backups.iter().copied();
@@ -126,7 +131,11 @@ pub(crate) fn choose_default_backup<'a>(
     let is_lost = state.backup_status(name).is_some_and(|own| state.has_lost_data(&own.volume));
     let related = history.find_newest(Some(&current));
     let chosen = own.filter(|_| is_lost).or(related).unwrap_or(newest);
-    let namesake = history.check_namesake(chosen)?;
+    let namesake = history.check_namesake(chosen, is_lost && own.is_some())?;
+    let successor = state.find_succeeding_backup(name);
+    let skipped = successor.filter(|other| {
+        history.find_lineage(chosen).is_some_and(|data| !data.refers_to(&other.lineage))
+    });
 
     let warning = if !history.is_of(chosen, &current) {
         Some(format!("the backup is of another volume that had the name {id}"))
@@ -134,6 +143,12 @@ pub(crate) fn choose_default_backup<'a>(
         let other = own.map(|own| format!("; `--at {}` takes one without them", own.taken_at));
         let other = other.unwrap_or_default();
         Some(format!("the backup has writes that were later set aside from {id}{other}"))
+    } else if let Some(successor) = skipped {
+        Some(format!(
+            "the backup is of data that had been replaced before the cluster was restored; \
+             `--at {}` takes the newer data",
+            successor.taken_at
+        ))
     } else if chosen.id != newest.id {
         Some(format!("a newer backup of {id} has other data; `--at {}` takes it", newest.taken_at))
     } else {

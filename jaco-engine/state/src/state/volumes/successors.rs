@@ -10,7 +10,7 @@ use crate::state::State;
 
 impl State {
     /// Returns the newest backup of the data that had replaced a volume's.
-    pub(crate) fn find_succeeding_backup(&self, name: &str) -> Option<&SucceedingBackup> {
+    pub fn find_succeeding_backup(&self, name: &str) -> Option<&SucceedingBackup> {
         let successor = self.backup_status(name)?.successor.as_deref()?;
         let data = self.find_last_lineage(name)?;
 

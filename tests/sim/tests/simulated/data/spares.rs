@@ -75,3 +75,20 @@ async fn the_volume_in_use_is_explained_before_its_spare() {
     assert!(explanations[0].placement[0].starts_with("it is on c"), "{explanations:?}");
     assert!(explanations[1].placement[0].starts_with("it is a spare on b"), "{explanations:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn adopted_data_is_recovered_although_it_is_smaller_than_its_predecessor() {
+    let mut shop = with_spare("node.hostname != x").await;
+    shop.client().set_setting("volume_backup_target", shop.site.locate_share()).await.unwrap();
+    shop.client().set_setting("volume_backup_schedule", "@daily").await.unwrap();
+    shop.settle().await;
+    shop.client().adopt_volumes(&["shop/data"], &host_name(1)).await.unwrap();
+    shop.settle().await;
+    shop.settle().await;
+    assert_eq!(shop.list_backups("shop/data").await.len(), 2, "the adoption makes one due");
+    shop.lose(&host_name(1)).await;
+
+    shop.restore("shop/data").await;
+
+    assert_eq!(shop.read("shop/data"), "spare");
+}
