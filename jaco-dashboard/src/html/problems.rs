@@ -161,7 +161,9 @@ fn link_to_subject(problem: &ClusterProblem) -> Markup {
         Some(ProblemSubject::Rollout(deployment)) => {
             link_to_page("revisions", "History", deployment.as_str())
         }
-        Some(ProblemSubject::Volume(id)) => link_to_page("volumes", "Volumes", id.as_str()),
+        Some(ProblemSubject::Volume(id) | ProblemSubject::ReplacedData(id)) => {
+            link_to_page("volumes", "Volumes", id.as_str())
+        }
         Some(ProblemSubject::Node(node) | ProblemSubject::Disk(node)) => {
             link_to_page("nodes", "Nodes", node.as_str())
         }

@@ -64,6 +64,7 @@ impl ProblemSubject {
             }
             ("state", _) => ProblemSubject::State(name.parse().ok()?),
             ("deletion", _) => ProblemSubject::Deletion(name.into()),
+            ("replaced", _) => ProblemSubject::ReplacedData(name.into()),
             ("deleted-copies", _) => ProblemSubject::DeletedCopies(name.parse().ok()?),
             ("traefik", _) => ProblemSubject::LabelRoutes(name.parse().ok()?),
             _ => return None,

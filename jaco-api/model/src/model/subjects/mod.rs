@@ -101,6 +101,8 @@ pub enum ProblemSubject {
     State(NodeName),
     /// The deletion of a volume.
     Deletion(VolumeId),
+    /// A volume of a restored cluster that has returned to replaced data.
+    ReplacedData(VolumeId),
     /// The copies that a node must delete.
     DeletedCopies(NodeName),
 }
@@ -146,6 +148,7 @@ impl fmt::Display for ProblemSubject {
             Self::LabelRoutes(deployment) => write!(f, "traefik/{deployment}"),
             Self::State(node) => write!(f, "state/{node}"),
             Self::Deletion(volume) => write!(f, "deletion/{volume}"),
+            Self::ReplacedData(volume) => write!(f, "replaced/{volume}"),
             Self::DeletedCopies(node) => write!(f, "deleted-copies/{node}"),
         }
     }

@@ -88,6 +88,7 @@ fn is_about(problem: &ClusterProblem, subject: &ExplanationSubject) -> bool {
             let promotion = OperatorAction::Promote { volume: id.clone() };
             return problem.concerns(&Subject::Volume(id.clone()))
                 || problem.concerns(&Subject::Deletion(id.clone()))
+                || problem.concerns(&Subject::ReplacedData(id.clone()))
                 || problem.remedies.iter().any(|remedy| remedy.action == promotion);
         }
         ExplanationSubject::Node(node) => [

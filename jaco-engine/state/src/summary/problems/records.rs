@@ -105,8 +105,11 @@ pub(super) fn assess_subject(state: &State, subject: &ProblemSubject) -> Subject
             SubjectHealth::Gone
         }
         Subject::DnsRecords if state.edge().settings.dns_name.is_none() => SubjectHealth::Gone,
-        Subject::Volume(id) if !is_volume_used(state, id.as_str()) => SubjectHealth::Gone,
+        Subject::Volume(id) | Subject::ReplacedData(id) if !is_volume_used(state, id.as_str()) => {
+            SubjectHealth::Gone
+        }
         Subject::Drill(name) if state.deployment(name).is_none() => SubjectHealth::Gone,
+        Subject::ReplacedData(id) => assess_replaced_data(state, id.as_str()),
         Subject::Volume(id) => {
             // An overdue backup has only begun.
             let mut backups =
@@ -122,6 +125,18 @@ pub(super) fn assess_subject(state: &State, subject: &ProblemSubject) -> Subject
 fn is_volume_used(state: &State, id: &str) -> bool {
     let mut records = state.volume_records().filter(|record| state.volume_id(record) == id);
     records.any(|record| state.dependants_of_volume(record).next().is_some())
+}
+
+fn assess_replaced_data(state: &State, id: &str) -> SubjectHealth {
+    let mut volumes = state.volume_records().map(|record| state.volume_ref(record));
+    match volumes.find(|volume| volume.id == id) {
+        Some(volume) if state.has_lost_data(&volume) => SubjectHealth::Unknown,
+        Some(volume) if state.find_succeeding_backup(&volume.name).is_none() => {
+            SubjectHealth::Healthy
+        }
+        // The report has only expired.
+        _ => SubjectHealth::Gone,
+    }
 }
 
 fn assess_node(state: &State, node: &Node) -> SubjectHealth {

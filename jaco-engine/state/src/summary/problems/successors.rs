@@ -51,7 +51,7 @@ fn check_volume(state: &State, record: &VolumeRecord, now: Timestamp) -> Option<
          not need those writes, {}",
         newest.dismissal
     );
-    let subject = ProblemSubject::Volume(volume.volume_id());
+    let subject = ProblemSubject::ReplacedData(volume.volume_id());
     let symptom = Symptom::new(ProblemKind::Failover, subject, title, state.restored_at());
     Some(symptom.affecting([&volume.deployment]).with_advice(cause, newest.remedy))
 }
