@@ -2,7 +2,7 @@
 //!
 //! Every answer to an operator says so in its metadata, because every command may show something old.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use http::{HeaderValue, Response};
 use jaco_api::pb;
@@ -22,12 +22,16 @@ pub fn silent_for(membership: &Membership) -> Option<Duration> {
     (is_over && !membership.raft.status().borrow().is_leader).then(|| lease.granted.elapsed())
 }
 
-/// Returns a function that marks an answer if this node has no contact with a leader now.
-pub(in crate::rpc) fn mark<B>(membership: Option<&Membership>) -> Mark<B> {
-    let silent_for = membership.and_then(silent_for);
-    let value =
-        silent_for.and_then(|time| HeaderValue::try_from(time.as_millis().to_string()).ok());
+/// Returns a function that marks a response if this node has no contact with a leader, either now or when it responds.
+pub(in crate::rpc) fn mark<B>(membership: Option<&Arc<Membership>>) -> Mark<B> {
+    let before = membership.and_then(|own| silent_for(own));
+    let membership = membership.map(Arc::downgrade);
     Box::new(move |mut response| {
+        // A request that asks the leader in vain may outlast the lease.
+        let after = membership.and_then(|own| silent_for(&*own.upgrade()?));
+        let value = after
+            .or(before)
+            .and_then(|time| HeaderValue::try_from(time.as_millis().to_string()).ok());
         if let Some(value) = value {
             response.headers_mut().insert(pb::OUTDATED_HEADER, value);
         }

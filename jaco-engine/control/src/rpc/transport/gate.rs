@@ -80,7 +80,7 @@ where
                 if let Some(principal) = caller {
                     request.extensions_mut().insert(principal);
                 }
-                let mut mark = outdated::mark(membership.as_deref());
+                let mut mark = outdated::mark(membership.as_ref());
                 if let Some(end) = membership.and_then(|m| watch_token(&self.api, &m, &request)) {
                     request = request.map(|body| end.guard_request(body));
                     mark = Box::new(move |response| {
