@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_api::model::{
     DeploymentName, DrillResult, ExpectedLoss, Exposure, NodeCondition, ProtectionLimit,
-    ProtectionStep, Timestamp, VolumeExposure, VolumeRef,
+    ProtectionStep, Timestamp, VolumeExposure, VolumeRef, VolumeState,
 };
 use jaco_client::Client;
 
@@ -114,7 +114,7 @@ pub(crate) fn print(exposure: &Exposure, out: &mut Output) -> Result<(), Error> 
     Ok(())
 }
 
-/// Names the volumes whose nodes are down already, and returns whether an outage is under way.
+/// Names the volumes that are missing or whose nodes are down, and returns whether an outage is under way.
 pub(crate) async fn warn_of_outages(exposure: &Exposure, client: &Client, out: &Output) -> bool {
     let nodes = client.nodes().await.unwrap_or_default().into_iter().map(|summary| summary.node);
     // A node without a leader lists all nodes as down, and that has a warning of its own.
@@ -132,6 +132,13 @@ pub(crate) async fn warn_of_outages(exposure: &Exposure, client: &Client, out: &
             out.warn(&format!(
                 "{name} is down, and has {volumes}; `jaco status` shows the way back"
             ));
+        }
+    }
+
+    for volume in client.volume_details(false).await.unwrap_or_default() {
+        if volume.state == VolumeState::Missing && !volume.users.is_empty() {
+            has_outage = true;
+            out.warn(&format!("{} is missing; `jaco problems` shows how to recover it", volume.id));
         }
     }
     has_outage

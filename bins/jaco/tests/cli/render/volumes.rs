@@ -284,6 +284,23 @@ async fn an_export_replaces_its_file_only_when_it_is_complete() {
     }
 }
 
+#[tokio::test]
+async fn the_overview_of_protection_names_missing_volumes() {
+    let fake = shop_with_volumes();
+    let nothing = Some(pb::ExpectedLoss { extent: "nothing".into(), point: None });
+    let cluster = pb::ClusterExposure {
+        if_node_lost: nothing.clone(),
+        if_all_lost: nothing,
+        next_step: None,
+    };
+    let exposure = pb::Exposure { cluster: Some(cluster), ..Default::default() };
+    fake.edit_transfers(|tables| tables.exposure = Some(exposure));
+
+    let printed = jaco(&fake, &["protect"]).await;
+
+    assert!(printed.contains("warning: shop/cache is missing"), "{printed}");
+}
+
 /// Returns a cluster with backups of `shop/data`, and of `wiki/data`, which it does not know.
 fn shop_with_backups() -> FakeCluster {
     let back_up = |deployment: &str| {
