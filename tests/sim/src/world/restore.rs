@@ -51,7 +51,7 @@ impl ClusterBackup {
             return Ok(None);
         }
 
-        let path = host.data_dir().with_file_name("backup.tar.gz");
+        let path = host.data_dir().with_file_name(format!("{}.tar.gz", key.recipient()));
         source.write(File::create(&path).map_err(backup_file_error("create", &path))?)?;
         Ok(Some(Self { path, key, state: Arc::clone(&source.state) }))
     }

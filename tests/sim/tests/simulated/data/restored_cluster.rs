@@ -1,7 +1,7 @@
 //! Tests clusters that are restored from a backup which is older than their data.
 
 use jaco_api::model::{ClusterProblem, OperatorAction, ProblemKind};
-use jaco_client::MoveOptions;
+use jaco_client::{MoveOptions, PromoteOptions};
 use jaco_runtime::{ContainerRuntime as _, container::Labels};
 
 use super::*;
@@ -38,6 +38,30 @@ impl Shop {
         let newest = shop.back_up(DATA).await;
         shop.restore_cluster(backup, &[0, 1]).await;
         (shop, newest)
+    }
+
+    /// Returns a database on `c` with a standing copy.
+    async fn with_standing_copy() -> Self {
+        let shop = Self::with_shared_backup().await;
+        shop.apply(&database(&["data"]), &json!({"data": {"copy": "30s"}})).await;
+        shop
+    }
+
+    /// Lets the standing copy get `new`, and restores the cluster without the disk of `c`.
+    async fn assert_copy_survives(&mut self, backup: ClusterBackup) {
+        self.back_up(DATA).await;
+        self.write(DATA, "new");
+        sleep(NOTICE_TIME).await;
+        self.find_copy_with("new").await;
+
+        self.restore_cluster(backup, &[2]).await;
+        sleep(NOTICE_TIME).await;
+        let problems = format!("{:?}", self.client().problems().await.unwrap());
+        assert!(problems.contains("uses the copy on"), "{problems}");
+        assert!(!problems.contains("--lost` brings it back"), "{problems}");
+
+        self.finish(self.volume(DATA).start_promotion(&PromoteOptions::new()).await).await;
+        assert_eq!(self.read(DATA), "new");
     }
 
     async fn restore_with(&self, options: RestoreOptions) {
@@ -218,4 +242,46 @@ async fn a_host_without_its_data_directory_gets_the_networks_of_the_backup() {
     shop.settle().await;
 
     assert_eq!(list_blocks(&shop).await, expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_that_was_updated_since_the_backup_is_preferred_to_older_data() {
+    let mut shop = Shop::with_standing_copy().await;
+
+    shop.assert_copy_survives(shop.site.back_up_cluster().unwrap()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_that_was_incomplete_at_the_time_of_the_backup_is_found() {
+    let mut shop = Shop::with_shared_backup().await;
+    let copied = json!({"data": {"copy": "30s"}});
+    shop.try_apply("shop", &database(&["data"]), &copied, &[]).await.unwrap();
+    // The first update is too short for polling.
+    let leader = shop.site.cluster.host(shop.site.cluster.leader().unwrap());
+    let mut states = leader.membership().unwrap().state.subscribe();
+    let begun = states.wait_until(|state| state.copies().any(|own| own.taken_at.is_none()));
+    tokio::time::timeout(WAIT_TIMEOUT, begun).await.unwrap().unwrap();
+
+    shop.assert_copy_survives(shop.site.back_up_cluster().unwrap()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_restore_keeps_the_copy_that_was_made_after_the_first() {
+    let mut shop = Shop::with_standing_copy().await;
+    let [first, second] = [(); 2].map(|()| shop.site.back_up_cluster().unwrap());
+    shop.restore_cluster(first, &[0, 1]).await;
+    sleep(NOTICE_TIME).await;
+
+    shop.assert_copy_survives(second).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_of_the_replaced_data_names_the_backup_of_its_successor() {
+    let (shop, successor) = Shop::with_succeeding_backup().await;
+    shop.back_up(DATA).await;
+
+    let plan = shop.volume(DATA).plan_restore(&RestoreOptions::new()).await.unwrap();
+
+    let option = format!("`--at {}`", successor.taken_at);
+    assert!(plan.warnings.iter().any(|own| own.contains(&option)), "{:?}", plan.warnings);
 }
