@@ -21,7 +21,7 @@ const NEEDED: &[(&str, &str)] = &[
     ("nsenter", "util-linux"),
     ("mount", "mount"),
     ("tcpdump", "tcpdump"),
-    ("faketime", "faketime"),
+    ("cc", "gcc"),
     ("docker-compose", "docker-compose"),
 ];
 

@@ -1,14 +1,15 @@
-//! Shifts the clock of a daemon with libfaketime.
+//! Shifts the clock of a daemon with the library in `clock.c`.
 //!
 //! Only the time of day is shifted. The monotonic clock stays right because setting the date does not change it.
 
 use std::{
+    ffi::OsStr,
     fs,
     path::{Path, PathBuf},
     process::Command,
 };
 
-use crate::{HarnessError, Result};
+use crate::{HarnessError, Result, shell};
 
 /// The seconds by which a clock is ahead. Negative values set it back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,28 +28,40 @@ pub(crate) fn apply_skew(command: &mut Command, file: &Path) -> Result<()> {
     if !file.exists() {
         return Ok(());
     }
-    command.env("LD_PRELOAD", library()?).env("FAKETIME_TIMESTAMP_FILE", file);
-    command.env("FAKETIME_CACHE_DURATION", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+    command.env("LD_PRELOAD", build_library(file)?).env("JACO_SKEW_FILE", file);
     Ok(())
 }
 
-/// Returns the files that libfaketime leaves behind when its program is killed.
-pub(crate) fn leftover_files(pid: i32) -> [PathBuf; 2] {
-    let file = |kind: &str| Path::new("/dev/shm").join(format!("{kind}_{pid}"));
-    [file("faketime_shm"), file("sem.faketime_sem")]
-}
+/// Compiles the library beside the file with the shift, unless it is there already.
+fn build_library(file: &Path) -> Result<PathBuf> {
+    let library = file.with_extension("so");
+    if library.exists() {
+        return Ok(library);
+    }
 
-/// Returns the path of libfaketime, which depends on the architecture.
-fn library() -> Result<PathBuf> {
-    let directories = fs::read_dir("/usr/lib").into_iter().flatten().flatten();
-    let mut candidates = directories.map(|d| d.path().join("faketime/libfaketimeMT.so.1"));
-    let missing = || HarnessError::Missing { program: "libfaketime".to_owned() };
-    candidates.find(|path| path.is_file()).ok_or_else(missing)
+    let source = file.with_extension("c");
+    fs::write(&source, include_str!("clock.c")).map_err(HarnessError::file("write", &source))?;
+    let options = ["-shared", "-fPIC", "-o"].map(OsStr::new);
+    shell::run("cc", &[&options[..], &[library.as_os_str(), source.as_os_str()]].concat())?;
+    Ok(library)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_process_sees_the_shifted_time() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("skew");
+        let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+        set(Skew(-now.cast_signed()), &file).unwrap();
+
+        let mut date = Command::new("date");
+        apply_skew(date.args(["--utc", "+%F"]), &file).unwrap();
+
+        assert_eq!(date.output().unwrap().stdout, b"1970-01-01\n");
+    }
 
     #[test]
     fn a_skew_is_written_with_its_sign() {

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The file in the node's directory that contains the process ID of the daemon.
-pub(crate) const PID_FILE: &str = "jacod.pid";
+const PID_FILE: &str = "jacod.pid";
 
 /// The configuration of a node.
 #[derive(Debug, Clone)]
@@ -101,11 +101,7 @@ impl Node {
             return Err(HarnessError::UnknownNode { name });
         }
         let pid = fs::read_to_string(node.pid_file()).ok().and_then(|p| p.trim().parse().ok());
-        node.process = pid.filter(|pid| alive(*pid)).map(|pid| {
-            let mut process = Process::adopt(pid, &node.log());
-            process.set_leftover_files(clock::leftover_files(pid));
-            process
-        });
+        node.process = pid.filter(|pid| alive(*pid)).map(|pid| Process::adopt(pid, &node.log()));
         Ok(node)
     }
 
@@ -222,8 +218,7 @@ impl Node {
             command.env("PATH", programs);
         }
         clock::apply_skew(&mut command, &self.skew_file())?;
-        let mut process = Process::start(&mut command, &self.log())?;
-        process.set_leftover_files(clock::leftover_files(process.pid()));
+        let process = Process::start(&mut command, &self.log())?;
         let file = self.pid_file();
         // The process ID is that of the daemon because the shell and `nsenter` execute it.
         fs::write(&file, process.pid().to_string()).map_err(HarnessError::file("write", file))?;

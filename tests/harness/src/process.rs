@@ -24,7 +24,6 @@ pub struct Process {
     child: Option<Child>,
     log: PathBuf,
     detached: bool,
-    leftover_files: Vec<PathBuf>,
 }
 
 impl Process {
@@ -39,28 +38,17 @@ impl Process {
         command.stdin(Stdio::null()).stdout(out).stderr(err).process_group(0);
         let child = command.spawn().map_err(|source| start_error(command, source))?;
         let pid = i32::try_from(child.id()).expect("the kernel numbers processes below 2^22");
-        Ok(Self {
-            pid,
-            child: Some(child),
-            log: log.to_owned(),
-            detached: false,
-            leftover_files: Vec::new(),
-        })
+        Ok(Self { pid, child: Some(child), log: log.to_owned(), detached: false })
     }
 
     /// Takes over a process that another run of the harness started.
     pub(crate) fn adopt(pid: i32, log: &Path) -> Self {
-        Self { pid, child: None, log: log.to_owned(), detached: true, leftover_files: Vec::new() }
+        Self { pid, child: None, log: log.to_owned(), detached: true }
     }
 
     /// Keeps the process running when this value is dropped.
     pub fn detach(&mut self) {
         self.detached = true;
-    }
-
-    /// Sets the files that a killed process leaves behind. They are removed when it has ended.
-    pub(crate) fn set_leftover_files(&mut self, files: impl IntoIterator<Item = PathBuf>) {
-        self.leftover_files.extend(files);
     }
 
     /// Returns the process ID.
@@ -101,9 +89,7 @@ impl Process {
     /// The process still runs after the timeout. The error contains its last log lines.
     pub fn wait(&mut self, timeout: Timeout) -> Result<()> {
         let what = format!("process {} to end", self.pid);
-        until(timeout, &what, || if self.alive() { Err(self.tail(20)) } else { Ok(()) })?;
-        self.leftover_files.iter().for_each(|file| drop(fs::remove_file(file)));
-        Ok(())
+        until(timeout, &what, || if self.alive() { Err(self.tail(20)) } else { Ok(()) })
     }
 
     /// Stops the process with SIGTERM, or kills it after the timeout.

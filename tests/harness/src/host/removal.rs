@@ -1,16 +1,10 @@
 //! Removes hosts completely, even if they exist only in part.
 
-use std::{
-    fs,
-    io::ErrorKind,
-    os::unix::fs::MetadataExt,
-    path::{Path, PathBuf},
-};
+use std::{fs, io::ErrorKind, os::unix::fs::MetadataExt, path::Path};
 
 use super::{Host, HostRecord};
 use crate::{
-    HarnessError, Result, Signal, Timeout, clock,
-    node::PID_FILE,
+    HarnessError, Result, Signal, Timeout,
     process::{alive, parent, signal_pid},
     run, until,
 };
@@ -23,9 +17,6 @@ pub(crate) fn remove(record: &HostRecord) -> Result<()> {
     }
     let mut outcome = host.stop_engine();
     outcome = outcome.and(kill_rest(record));
-    for file in leftover_files(record) {
-        let _ = fs::remove_file(file);
-    }
     remove_cgroups(&record.cgroup());
     remove_cgroups(&record.service_cgroup());
     unmount_below(&record.directory);
@@ -94,13 +85,6 @@ pub(super) fn container_shim(record: &HostRecord) -> Option<i32> {
         name.trim_end() == "containerd-shim"
     };
     processes(record).into_iter().filter_map(parent).find(is_shim)
-}
-
-/// Returns the files that killed daemons left outside of the host's directory.
-fn leftover_files(record: &HostRecord) -> Vec<PathBuf> {
-    let nodes = fs::read_dir(&record.directory).into_iter().flatten().flatten();
-    let pids = nodes.filter_map(|node| fs::read_to_string(node.path().join(PID_FILE)).ok());
-    pids.filter_map(|pid| pid.trim().parse().ok()).flat_map(clock::leftover_files).collect()
 }
 
 fn remove_cgroups(name: &str) {
