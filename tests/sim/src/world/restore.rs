@@ -23,6 +23,7 @@ pub enum Recovery {
 }
 
 /// A file with a backup of the cluster, and the key that opens it.
+#[derive(Clone)]
 pub struct ClusterBackup {
     path: PathBuf,
     key: RecoveryKey,

@@ -250,7 +250,8 @@ impl Operator {
     }
 
     pub(super) async fn restore_cluster(&mut self) -> Checked {
-        let Some(backup) = self.cluster_backup.take() else { return Ok(Attempt::Skipped) };
+        // The same backup may be restored again.
+        let Some(backup) = self.cluster_backup.clone() else { return Ok(Attempt::Skipped) };
         let first = self.choose(self.site.hosts()).expect("there are hosts");
 
         self.note(format_args!("restore the cluster on {}", host_name(first)));

@@ -268,11 +268,11 @@ async fn a_copy_that_was_incomplete_at_the_time_of_the_backup_is_found() {
 #[tokio::test(start_paused = true)]
 async fn a_second_restore_keeps_the_copy_that_was_made_after_the_first() {
     let mut shop = Shop::with_standing_copy().await;
-    let [first, second] = [(); 2].map(|()| shop.site.back_up_cluster().unwrap());
-    shop.restore_cluster(first, &[0, 1]).await;
+    let backup = shop.site.back_up_cluster().unwrap();
+    shop.restore_cluster(backup.clone(), &[0, 1]).await;
     sleep(NOTICE_TIME).await;
 
-    shop.assert_copy_survives(second).await;
+    shop.assert_copy_survives(backup).await;
 }
 
 #[tokio::test(start_paused = true)]
