@@ -1,6 +1,6 @@
 //! Chooses the nodes to which volumes are moved or copied, and decides which transfers are due.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use jaco_model::model::{
     Availability, CopyRole, DeletionCause, Feature, Node, NodeCondition, NodeId, NodeName,
@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     command::RemoveCopy,
-    state::{DataGroup, State, unbind_from_paths},
+    state::{DataGroup, State, VolumeRecord, unbind_from_paths},
 };
 
 /// The time for which a standing copy waits for its node before another node gets one.
@@ -198,6 +198,10 @@ fn is_copy_due(state: &State, own: &Node, name: &str, interval: Duration, now: T
         let group = state.live_volume(name, &own.name).map(|record| state.owned_group(record));
         group.is_some_and(|group| choose_copy_node(state, &group, own, now).id != own.id)
     };
+    // Neither must a copy that cannot fail over, because an apply has added or removed a volume.
+    let is_outdated = |copy: &VolumeCopy| {
+        state.live_volume(name, &own.name).is_some_and(|record| is_regrouped(state, record, copy))
+    };
     let is_recent = |copy: &VolumeCopy| {
         let delay = if copy.error.is_some() {
             MAX_RETRY_DELAY.min(interval)
@@ -215,7 +219,23 @@ fn is_copy_due(state: &State, own: &Node, name: &str, interval: Duration, now: T
     !state
         .copies()
         .filter(|copy| copy.role == CopyRole::Standing && copy.find_volume(name).is_some())
-        .any(|copy| is_recent(copy) && !(copy.node == own.name && can_leave()))
+        .any(|copy| {
+            is_recent(copy) && !(copy.node == own.name && can_leave()) && !is_outdated(copy)
+        })
+}
+
+/// Returns whether a new copy of a volume would have other volumes than this one, and can be made.
+fn is_regrouped(state: &State, record: &VolumeRecord, copy: &VolumeCopy) -> bool {
+    // These are only in the copies that they ask for themselves, which would replace the others in turn.
+    let counts = |own: &&VolumeRef| !state.is_uncopyable(own) && !state.is_disposable(own);
+    let group = state.owned_group(record).volumes;
+    let wanted = BTreeSet::from_iter(group.iter().filter(counts).map(|own| &own.name));
+    let copied = BTreeSet::from_iter(copy.volumes.iter().filter(counts).map(|own| &own.name));
+
+    let exists = |name: &&String| {
+        state.volume_record(name, record.volume.node).is_some_and(|own| own.has_data())
+    };
+    wanted != copied && wanted.iter().all(exists)
 }
 
 /// Returns whether another transfer is in the way of an update of a standing copy.

@@ -184,6 +184,10 @@ fn advise_recovery(state: &State, replica: &Replica, node: &Node) -> Option<Reco
     if !is_down {
         return None;
     }
+    let mut copies = state.standing_copies_of(replica);
+    if let Some(remedy) = copies.find_map(|copy| advise_partial_promotion(state, replica, copy)) {
+        return Some(RecoveryAdvice { outlook: None, remedy: Some(remedy) });
+    }
 
     let statuses = state.backup_statuses().filter(|status| status.taken_at.is_some());
     let backed_up = statuses.map(|status| &status.volume);
@@ -208,6 +212,19 @@ fn advise_recovery(state: &State, replica: &Replica, node: &Node) -> Option<Reco
         None => "starts it on a backup, but the newest is of data that was replaced".to_owned(),
     };
     Some(RecoveryAdvice { outlook: None, remedy: Some(Remedy::new(action, effect)) })
+}
+
+/// Advises a copy that has more volumes than a replica needs, unless a backup is newer.
+fn advise_partial_promotion(state: &State, replica: &Replica, copy: &VolumeCopy) -> Option<Remedy> {
+    let mounted = copy.volumes.iter().filter(|own| state.mounts_volume(replica, &own.name));
+    let volume = state.choose_main_volume(mounted)?;
+    let time = copy.taken_at.filter(|at| Some(*at) >= state.find_own_backup(&volume.name))?;
+    if state.is_down(&copy.node) || !state.exceeds_group(copy, state.used_volume(&volume.name)?) {
+        return None;
+    }
+
+    let effect = format!("starts it on {}, and loses the writes since {time}", copy.node);
+    Some(Remedy::new(OperatorAction::Promote { volume: volume.volume_id() }, effect))
 }
 
 /// Explains what happens to a replica that its node holds, because a volume that fails over has

@@ -45,12 +45,7 @@ impl<'a> TransferPlanner<'a> {
     ) -> Result<VolumeTransfer, ApiError> {
         let state = self.state;
         if let Some(copy) = self.find_copy_of_lost(id)? {
-            let mut transfer = self.plan_reinstatement(id, &copy.id)?;
-            transfer.reason = copy.taken_at.map(|at| format!("its data is from {at}"));
-            if let Some(reason) = &copy.reason {
-                transfer.warnings.push(format!("this uses the copy {} ({reason})", copy.id));
-            }
-            return Ok(transfer);
+            return self.promote_by_restore(id, copy);
         }
 
         let record = self.find(id, NodeOption::Absent)?;
@@ -79,6 +74,9 @@ impl<'a> TransferPlanner<'a> {
             copy.role == CopyRole::Standing && copy.find_volume(&record.volume.name).is_some()
         });
         let planned = match copies.max_by_key(|copy| copy.taken_at) {
+            Some(newest) if state.is_down(&from) && state.exceeds_group(newest, record) => {
+                return self.promote_by_restore(id, newest);
+            }
             Some(newest) => plan_failover(state, newest, self.seed, now),
             None => Err("it has no standing copy".to_owned()),
         };
@@ -91,6 +89,15 @@ impl<'a> TransferPlanner<'a> {
         })?;
 
         permit_volumes(state, self.who, &transfer.volumes)?;
+        Ok(transfer)
+    }
+
+    fn promote_by_restore(&self, id: &str, copy: &VolumeCopy) -> Result<VolumeTransfer, ApiError> {
+        let mut transfer = self.plan_reinstatement(id, &copy.id)?;
+        transfer.reason = copy.taken_at.map(|at| format!("its data is from {at}"));
+        if let Some(reason) = &copy.reason {
+            transfer.warnings.push(format!("this uses the copy {} ({reason})", copy.id));
+        }
         Ok(transfer)
     }
 

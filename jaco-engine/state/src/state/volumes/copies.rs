@@ -3,8 +3,8 @@
 use std::iter;
 
 use jaco_model::model::{
-    CopyRole, DeletionCause, Feature, Lineage, NodeId, NodeName, TransferPhase, VolumeCopy,
-    VolumeRef, VolumeTransfer,
+    CopyConsistency, CopyRole, DeletionCause, Feature, Lineage, NodeId, NodeName, TransferPhase,
+    VolumeCopy, VolumeRef, VolumeTransfer,
 };
 
 use super::VolumeRecord;
@@ -80,6 +80,18 @@ impl State {
         let copied = copy.lineages.of(&volume.name);
         let mut records = self.volume_records_named(&volume.name).map(|record| &**record);
         records.find(|record| !record.spare && record.data_lineage().id == copied.id)
+    }
+
+    /// Returns whether a standing copy has one instant of a volume's group, and also volumes that
+    /// an apply has since separated from it. A restore can take a part of a copy, but a failover cannot.
+    pub fn exceeds_group(&self, copy: &VolumeCopy, record: &VolumeRecord) -> bool {
+        let group = self.data_group(record).volumes;
+        let has_group = group.iter().all(|volume| copy.find_volume(&volume.name).is_some());
+        let is_usable = copy.taken_at.is_some() && copy.consistency != CopyConsistency::Live;
+        has_group
+            && copy.volumes.len() > group.len()
+            && is_usable
+            && self.supports(Feature::DataLineage)
     }
 
     /// Returns whether a copy may be all that is left of some data: it is meant to stay, or one of

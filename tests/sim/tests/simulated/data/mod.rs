@@ -12,6 +12,7 @@ mod groups;
 mod hazards;
 mod installations;
 mod losses;
+mod regrouping;
 mod restored_cluster;
 mod spares;
 mod substitutes;

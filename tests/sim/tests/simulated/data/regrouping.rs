@@ -1,0 +1,49 @@
+//! Tests standing copies after an apply has changed which volumes belong together.
+
+use jaco_client::PromoteOptions;
+
+use super::*;
+
+impl Shop {
+    /// Loses the node of `shop/data`, and follows the advice to promote its copy.
+    async fn lose_and_promote(&mut self) {
+        self.lose(&self.node_of("shop/data")).await;
+        sleep(Duration::from_secs(90)).await;
+        let problems = format!("{:?}", self.client().problems().await.unwrap());
+        assert!(problems.contains("jaco volume promote shop/"), "{problems}");
+
+        self.finish(self.volume("shop/data").start_promotion(&PromoteOptions::new()).await).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_follows_an_added_or_removed_volume_without_waiting_for_its_interval() {
+    let hourly = json!({"data": {"copy": "1h"}});
+    let alone = database(&["data"]);
+    let both = database(&["data", "wal"]);
+
+    for (before, after) in [(&alone, &both), (&both, &alone)] {
+        let mut shop = Shop::with(before, &hourly).await;
+        shop.write("shop/data", "row");
+        shop.apply(after, &hourly).await;
+        shop.settle().await;
+
+        shop.lose_and_promote().await;
+
+        assert_eq!(shop.read("shop/data"), "row");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_with_a_volume_that_is_no_longer_used_is_promoted_without_it() {
+    let mut shop = Shop::with(&database(&["data", "wal"]), &json!({"wal": {"copy": "10s"}})).await;
+    shop.write("shop/data", "row");
+    shop.write("shop/wal", "log");
+    sleep(Duration::from_secs(20)).await;
+    shop.apply(&database(&["data"]), &json!({})).await;
+
+    shop.lose_and_promote().await;
+
+    assert_eq!(shop.read("shop/data"), "row");
+    shop.find_copy_with("log").await;
+}
