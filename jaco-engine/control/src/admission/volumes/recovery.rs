@@ -8,7 +8,7 @@ use jaco_api::{
 use super::transfers::{NodeOption, TransferPlanner, find_copied, permit_volumes, refuse};
 use crate::{
     scheduler::{backups, failover::plan_failover},
-    state::StorageCondition,
+    state::{StorageCondition, VolumeRecord},
 };
 
 impl<'a> TransferPlanner<'a> {
@@ -73,7 +73,8 @@ impl<'a> TransferPlanner<'a> {
         let copies = state.copies().filter(|copy| {
             copy.role == CopyRole::Standing && copy.find_volume(&record.volume.name).is_some()
         });
-        let planned = match copies.max_by_key(|copy| copy.taken_at) {
+        let newest = copies.max_by_key(|copy| copy.taken_at);
+        let planned = match newest {
             Some(newest) if state.is_down(&from) && state.exceeds_group(newest, record) => {
                 return self.promote_by_restore(id, newest);
             }
@@ -81,17 +82,43 @@ impl<'a> TransferPlanner<'a> {
             None => Err("it has no standing copy".to_owned()),
         };
         let transfer = planned.map_err(|reason| {
-            refuse(
-                ErrorSubcode::CopyNotPromotable,
-                format!("cannot promote {id}: {reason}"),
-                "`jaco volume copies` and `jaco volume backups` show what is left of it",
-            )
+            let removal = newest.and_then(|copy| self.suggest_removal(copy, record));
+            let lists = "`jaco volume copies` and `jaco volume backups` show what is left of it";
+            let message = format!("cannot promote {id}: {reason}");
+            refuse(ErrorSubcode::CopyNotPromotable, message, removal.unwrap_or(lists.to_owned()))
         })?;
 
         permit_volumes(state, self.who, &transfer.volumes)?;
         Ok(transfer)
     }
 
+    /// Says how services can start on a copy that lacks some of their volumes on a lost node.
+    pub(super) fn suggest_removal(
+        &self,
+        copy: &VolumeCopy,
+        record: &VolumeRecord,
+    ) -> Option<String> {
+        let state = self.state;
+        let node = state.node_name(record.volume.node);
+        let mut lacking = state.data_group(record).volumes;
+        lacking.retain(|volume| copy.find_volume(&volume.name).is_none());
+
+        let is_usable = copy.taken_at.is_some() && !state.is_down(&copy.node);
+        if lacking.is_empty()
+            || !is_usable
+            || !state.is_down(&node)
+            || !state.supports(Feature::DataLineage)
+        {
+            return None;
+        }
+        Some(format!(
+            "the copy lacks {}; if {node} will not return, `jaco node remove {node} --force` gives \
+             up its volumes, and you can then repeat this command",
+            VolumeRef::join(&lacking)
+        ))
+    }
+
+    /// Plans a promotion as the restore of a copy, which need not take all volumes in it.
     fn promote_by_restore(&self, id: &str, copy: &VolumeCopy) -> Result<VolumeTransfer, ApiError> {
         let mut transfer = self.plan_reinstatement(id, &copy.id)?;
         transfer.reason = copy.taken_at.map(|at| format!("its data is from {at}"));

@@ -78,7 +78,8 @@ impl<'a> TransferPlanner<'a> {
             let hint = if state.is_down(&copy.node) {
                 format!("try again when {} is back", copy.node)
             } else {
-                suggest_clone(copy, named)
+                let removal = replaced.and_then(|record| self.suggest_removal(copy, record));
+                removal.unwrap_or_else(|| suggest_clone(copy, named))
             };
             return Err(refuse(ErrorSubcode::TargetUnsuitable, message, hint));
         }
