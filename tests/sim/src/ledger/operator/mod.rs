@@ -59,6 +59,8 @@ pub(super) struct Operator {
     transfers: Vec<OpenTransfer>,
     /// True once a manifest has asked for automatic failover.
     may_fail_over: bool,
+    /// The ids of the failovers of vanished volumes that the ledger has accepted.
+    accepted_failovers: Vec<String>,
     /// True once the backups go to the file server.
     uses_share: bool,
     cluster_backup: Option<ClusterBackup>,
@@ -83,6 +85,7 @@ impl Operator {
             backups: BackupLedger::default(),
             transfers: Vec::new(),
             may_fail_over: false,
+            accepted_failovers: Vec::new(),
             uses_share: false,
             cluster_backup: None,
             faults: 0,

@@ -43,8 +43,24 @@ impl Operator {
         writers
     }
 
+    /// Lets services find older data after their vanished volume has failed over. An apply may ask
+    /// for that long after the loss.
+    fn accept_failovers_of_vanished(&mut self) {
+        let state = self.site.state();
+        for failover in
+            state.transfers().filter(|own| own.has_vanished_source && own.has_succeeded())
+        {
+            if self.may_fail_over && !self.accepted_failovers.contains(&failover.id) {
+                self.accepted_failovers.push(failover.id.clone());
+                self.writes.open(|id| failover.volumes.iter().any(|volume| volume.id == id));
+            }
+        }
+    }
+
     /// Lets each running container write once to each of its volumes.
     pub(super) fn write(&mut self) -> Checked<()> {
+        self.accept_failovers_of_vanished();
+
         let mut database_files = BTreeSet::new();
         for writer in self.list_writers() {
             // Previews are disposable.
