@@ -94,7 +94,9 @@ impl Fault {
             FaultKind::FrozenDaemon => node.service.control(ServiceAction::Thaw)?,
             FaultKind::KilledEngine => hardware().rig.start_missing_engines()?,
             FaultKind::FullDisk => {
-                node.machine.run_script("rm -f state/filler* volumes/filler*")?;
+                // Without the flush, the next power cut could fill the disks again.
+                node.machine
+                    .run_script("rm -f state/filler* volumes/filler*; sync -f state volumes")?;
             }
             FaultKind::PowerCut => hardware().power_on(&self.hosts)?,
             FaultKind::KilledContainers | FaultKind::KilledDaemon | FaultKind::StoppedDaemon => {}

@@ -149,7 +149,7 @@ impl Report {
             let pack = "set +e; exec 2>errors.txt
                 (docker ps -a; ip address; ip route; nft list ruleset) >host.txt
                 engine=$(docker info --format '{{.DockerRootDir}}')
-                tar -c *.txt docker.log state backups -C ${engine:-docker} volumes | gzip -1";
+                tar -c --sparse *.txt docker.log state backups -C ${engine:-docker} volumes | gzip -1";
             let archive = File::create(self.directory.join(format!("{}.tar.gz", node.name)))?;
             node.machine.command(pack).stdout(archive).status()?;
         }
