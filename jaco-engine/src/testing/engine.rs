@@ -251,6 +251,9 @@ impl ContainerRuntime for EngineLink {
     async fn volumes(&self) -> Result<Vec<EngineVolume>, RuntimeError> {
         self.query(self.engine.volumes()).await
     }
+    async fn volume_disk(&self) -> Result<Option<DiskSpace>, RuntimeError> {
+        self.query(self.engine.volume_disk()).await
+    }
     async fn set_paused(&self, id: &str, is_paused: bool) -> Result<(), RuntimeError> {
         self.query(self.engine.set_paused(id, is_paused)).await
     }

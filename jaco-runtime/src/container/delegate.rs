@@ -68,6 +68,7 @@ macro_rules! for_all_methods {
             async create_volume(request: &VolumeRequest) -> ();
             async remove_volume(name: &str) -> ();
             async volumes() -> Vec<EngineVolume>;
+            async volume_disk() -> Option<DiskSpace>;
             async running_mounts() -> Vec<ContainerMounts>;
 
             async list(labels: &Labels) -> Vec<ContainerSummary>;

@@ -203,6 +203,11 @@ pub trait ContainerRuntime: Send + Sync + 'static {
     async fn volumes(&self) -> Result<Vec<EngineVolume>, RuntimeError> {
         Err(RuntimeError::Unsupported { operation: "list volumes" })
     }
+    /// Returns the space on the disk on which new local volumes are created; `None` when the engine does not know.
+    #[doc(hidden)]
+    async fn volume_disk(&self) -> Result<Option<DiskSpace>, RuntimeError> {
+        Ok(None)
+    }
     /// Lists all containers that are alive, including those that JACO did not create, with the data that they may change.
     /// By default, every volume that a container mounts counts as writable, and host paths are unknown.
     async fn running_mounts(&self) -> Result<Vec<ContainerMounts>, RuntimeError> {

@@ -34,6 +34,8 @@ pub(super) struct EngineConfig {
     pub(super) limitation: Option<&'static str>,
     /// Directories of the engine's host that images take space in.
     pub(super) image_directories: Vec<PathBuf>,
+    /// Directory of the local volumes. It is in the engine's own, but may be a mount or a link.
+    pub(super) volume_directory: Option<PathBuf>,
 }
 
 impl EngineConfig {
@@ -66,6 +68,10 @@ impl EngineConfig {
             has_containerd_images: has_containerd_images(info),
             limitation,
             image_directories: image_directories(info, containerd),
+            volume_directory: info
+                .docker_root_dir
+                .as_ref()
+                .map(|root| PathBuf::from(root).join("volumes")),
         }
     }
 }

@@ -10,6 +10,7 @@ mod check;
 mod configuration;
 mod containers;
 mod counters;
+mod disks;
 mod error;
 mod events;
 mod exec;
@@ -355,6 +356,9 @@ impl ContainerRuntime for DockerRuntime {
     }
     async fn volumes(&self) -> Result<Vec<EngineVolume>, RuntimeError> {
         self.list_volumes().await
+    }
+    async fn volume_disk(&self) -> Result<Option<DiskSpace>, RuntimeError> {
+        self.measure_volume_disk().await
     }
     async fn running_mounts(&self) -> Result<Vec<ContainerMounts>, RuntimeError> {
         self.list_running_mounts().await

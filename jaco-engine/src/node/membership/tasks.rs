@@ -47,7 +47,7 @@ use crate::{
         parts::NodeParts,
         repos,
         status::{
-            disk::watch_data_disk,
+            disk::{watch_data_disk, watch_volume_disk},
             load::measure_load,
             readiness::Readiness,
             report::{NodeStatusReporter, report_node_status},
@@ -99,6 +99,7 @@ impl MemberTasks {
         let lease = Arc::clone(&membership.lease);
         let leased = lease.subscribe();
         let (data_disk, data_disk_full) = watch::channel(false);
+        let (volume_disk, volume_disk_full) = watch::channel(false);
         let (measured, load) = watch::channel(pb::NodeLoad::default());
         let (accepted, accepted_addresses) = watch::channel(None);
         let (ended, end) = watch::channel(None);
@@ -136,6 +137,7 @@ impl MemberTasks {
             readiness: node.dependencies.readiness.clone(),
             present_replicas: agent.present_replicas(),
             disk_full: agent.image_cleaner().disk_full(),
+            volume_disk_full,
             data_disk_full,
         };
         let certificate_renewal = CertificateRenewal {
@@ -161,6 +163,7 @@ impl MemberTasks {
         });
         node.dependencies.image_cleaner.send_replace(Arc::downgrade(&image_cleaner));
         background.spawn(image_cleaner.run());
+        background.spawn(watch_volume_disk(engine.clone(), agent.engine(), volume_disk));
         let transfers = Arc::new(NodeTransfers::new(
             open_targets(node, &m()),
             Arc::clone(&engine),

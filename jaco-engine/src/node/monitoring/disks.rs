@@ -1,4 +1,4 @@
-//! Measures the disks of the container engine and the data directory, and reports one that fills up.
+//! Measures the disks of the container engine, its volumes and the data directory, and reports one that fills up.
 
 use std::path::Path;
 
@@ -26,17 +26,23 @@ impl DiskUsage {
     }
 }
 
-/// Measures both disks. Returns `None` if one is unknown, as that of an engine on another host is.
+/// Measures the disks. Returns `None` if that of the engine or of the data directory is unknown, as
+/// that of an engine on another host is.
 pub(super) async fn measure_disks(
     runtime: &dyn ContainerRuntime,
     data_dir: &Path,
-) -> Option<[DiskUsage; 2]> {
+) -> Option<Vec<DiskUsage>> {
     let Ok(Some(engine)) = runtime.image_disk().await else { return None };
     let Ok(data) = rustix::fs::statvfs(data_dir) else { return None };
-    Some([
+    let mut disks = vec![
         DiskUsage::new("engine", engine.used_bytes, engine.available_bytes),
         DiskUsage::new("data", data.f_blocks.saturating_sub(data.f_bfree), data.f_bavail),
-    ])
+    ];
+
+    if let Some(volumes) = runtime.volume_disk().await.ok()? {
+        disks.push(DiskUsage::new("volumes", volumes.used_bytes, volumes.available_bytes));
+    }
+    Some(disks)
 }
 
 /// Reports that a disk is nearly full, or no longer is, unless the cluster knows that already.

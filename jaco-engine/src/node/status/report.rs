@@ -21,6 +21,9 @@ use crate::{
 /// The reason of a ready node with a nearly full disk. It has no number, so that it does not change all the time.
 const DISK_FULL: &str = "it gets only replicas that fit nowhere else: \
                          less than 5% of the container engine's disk is free";
+/// The scheduler of every version knows both by the words "container engine's disk".
+const VOLUME_DISK_FULL: &str = "it gets only replicas that fit nowhere else: \
+                                less than 5% of the container engine's disk for volumes is free";
 const DATA_DISK_FULL: &str = "it gets no new replicas: the disk of its data directory is full";
 
 /// The inputs for the node's facts and condition.
@@ -42,6 +45,8 @@ pub(crate) struct NodeStatusReporter {
     pub(crate) present_replicas: watch::Receiver<Option<BTreeSet<String>>>,
     /// True while the disk of the container engine has too little space for another image.
     pub(crate) disk_full: watch::Receiver<bool>,
+    /// True while the disk of the volumes is nearly full.
+    pub(crate) volume_disk_full: watch::Receiver<bool>,
     /// True while the disk of the data directory is nearly full.
     pub(crate) data_disk_full: watch::Receiver<bool>,
 }
@@ -68,8 +73,11 @@ pub(crate) async fn report_node_status(
     let mut pauses = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
     loop {
         let newest = state.newest();
-        let disks =
-            [(&mut reporter.data_disk_full, DATA_DISK_FULL), (&mut reporter.disk_full, DISK_FULL)];
+        let disks = [
+            (&mut reporter.data_disk_full, DATA_DISK_FULL),
+            (&mut reporter.disk_full, DISK_FULL),
+            (&mut reporter.volume_disk_full, VOLUME_DISK_FULL),
+        ];
         let full = disks.map(|(is_full, reason)| is_full.borrow_and_update().then_some(reason));
         let status = HostStatus {
             addresses: *reporter.addresses.borrow_and_update(),
@@ -114,6 +122,7 @@ pub(crate) async fn report_node_status(
             Ok(()) = reporter.mesh.changed() => {}
             Ok(()) = reporter.version.changed() => {}
             Ok(()) = reporter.disk_full.changed() => {}
+            Ok(()) = reporter.volume_disk_full.changed() => {}
             Ok(()) = reporter.data_disk_full.changed() => {}
         }
     }
@@ -291,6 +300,7 @@ mod tests {
             readiness: watch::Sender::default(),
             present_replicas: watch::channel(None).1,
             disk_full: watch::channel(false).1,
+            volume_disk_full: watch::channel(false).1,
             data_disk_full: watch::channel(false).1,
         }
     }

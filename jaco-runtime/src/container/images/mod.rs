@@ -28,6 +28,11 @@ impl EngineImage {
     }
 }
 
+/// Used part of a disk above which it is full, and the part at which it no longer is, in thousandths.
+const FULL_PERMILLE: (u32, u32) = (950, 930);
+/// Free bytes that are enough, whatever part of the disk they are, and those that are enough again.
+const SUFFICIENT_BYTES: (u64, u64) = (10 << 30, 12 << 30);
+
 /// Space on a disk.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DiskSpace {
@@ -45,6 +50,18 @@ impl DiskSpace {
         let available = u128::from(self.available_bytes);
         let permille = (used * 1000).div_ceil((used + available).max(1));
         u32::try_from(permille).unwrap_or(1000)
+    }
+
+    /// Returns whether too little is left for new replicas. A disk that `was_full` needs more, so that the answer does not flap.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_full(self, was_full: bool) -> bool {
+        let (limit, enough) = if was_full {
+            (FULL_PERMILLE.1, SUFFICIENT_BYTES.1)
+        } else {
+            (FULL_PERMILLE.0, SUFFICIENT_BYTES.0)
+        };
+        self.used_permille() > limit && self.available_bytes < enough
     }
 }
 

@@ -1,18 +1,14 @@
-//! Lists and removes images of the Docker engine, and measures their disk.
+//! Lists and removes images of the Docker engine.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use bollard::{
     models::{ContainerSummary, ImageSummary},
     query_parameters::{ListContainersOptionsBuilder, ListImagesOptions, RemoveImageOptions},
 };
-use rustix::fs::statvfs;
 
 use crate::{
-    container::{DiskSpace, EngineImage, RuntimeError, full_reference},
+    container::{EngineImage, RuntimeError, full_reference},
     docker::{DockerRuntime, error::EngineResult as _},
 };
 
@@ -49,24 +45,6 @@ impl DockerRuntime {
         removed.engine(self, "remove image")?;
         Ok(())
     }
-
-    /// Returns the space of the fullest disk with images. `None` if this process does not see their directories.
-    pub(in crate::docker) async fn measure_image_disk(
-        &self,
-    ) -> Result<Option<DiskSpace>, RuntimeError> {
-        let directories = self.session().await?.config.image_directories;
-        let measured = tokio::task::spawn_blocking(move || fullest_disk(&directories)).await;
-        Ok(measured.unwrap_or_default())
-    }
-}
-
-fn fullest_disk(directories: &[PathBuf]) -> Option<DiskSpace> {
-    let disks = directories.iter().filter_map(|directory| statvfs(directory).ok());
-    let spaces = disks.map(|disk| DiskSpace {
-        used_bytes: disk.f_blocks.saturating_sub(disk.f_bfree).saturating_mul(disk.f_frsize),
-        available_bytes: disk.f_bavail.saturating_mul(disk.f_frsize),
-    });
-    spaces.max_by_key(|space| space.used_permille())
 }
 
 /// Combines the two lists. An engine that keeps images in containerd may list an image once for each of its names.
@@ -169,13 +147,5 @@ mod tests {
         let error = engine.runtime().remove_image(&image).await.unwrap_err();
         assert!(matches!(error, RuntimeError::Conflict { .. }), "{error:?}");
         assert_eq!(count("DELETE /images/sha256:aa"), 1);
-    }
-
-    #[test]
-    fn the_fullest_disk_counts_and_a_missing_directory_does_not() {
-        let scratch = tempfile::tempdir().unwrap();
-        let found = fullest_disk(&[scratch.path().to_owned(), "/nonexistent".into()]).unwrap();
-        assert!(found.used_bytes + found.available_bytes > 0, "{found:?}");
-        assert_eq!(fullest_disk(&["/nonexistent".into()]), None);
     }
 }

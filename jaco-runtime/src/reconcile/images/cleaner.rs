@@ -36,12 +36,6 @@ const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const CLEANING_THRESHOLD: u32 = 850;
 /// Used part of the disk at which that ends.
 const CLEANING_TARGET: u32 = 800;
-/// Used part of the disk above which the scheduler avoids the node.
-const MAX_USED_PERMILLE: u32 = 950;
-/// Used part of the disk at which it gets them again.
-const ACCEPTING_PERMILLE: u32 = 930;
-/// Free bytes that are enough for new replicas, whatever part of the disk they are, and those that are enough again.
-const SUFFICIENT_BYTES: (u64, u64) = (10 << 30, 12 << 30);
 /// First and longest delay before another search on a nearly full disk, after one that has found nothing.
 const RETRY_DELAYS: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(600));
 
@@ -192,23 +186,15 @@ impl ImageCleaner {
     /// Returns the used part of the disk in thousandths, or zero if it is not known.
     async fn measure_disk(&self) -> u32 {
         let Ok(Some(space)) = self.engine.runtime.image_disk().await else { return 0 };
-        let used = space.used_permille();
-        let changed = self.disk_full.send_if_modified(|is_full| {
-            let (limit, enough) = if *is_full {
-                (ACCEPTING_PERMILLE, SUFFICIENT_BYTES.1)
-            } else {
-                (MAX_USED_PERMILLE, SUFFICIENT_BYTES.0)
-            };
-            replace_if_different(is_full, used > limit && space.available_bytes < enough)
-        });
-        match changed {
-            true if used > MAX_USED_PERMILLE => {
+        let is_full = space.is_full(*self.disk_full.borrow());
+        if self.disk_full.send_if_modified(|known| replace_if_different(known, is_full)) {
+            if is_full {
                 tracing::warn!(?space, "less than 5% of the container engine's disk is free");
+            } else {
+                tracing::info!(?space, "the container engine's disk has space again");
             }
-            true => tracing::info!(?space, "the container engine's disk has space again"),
-            false => {}
         }
-        used
+        space.used_permille()
     }
 
     /// Removes unneeded images until the disk has enough space. Returns true when it removed any.

@@ -226,6 +226,12 @@ impl ContainerRuntime for FakeRuntime {
         Ok(world.volumes.values().cloned().collect())
     }
 
+    async fn volume_disk(&self) -> Result<Option<DiskSpace>, RuntimeError> {
+        let world = self.lock();
+        world.check_reachable()?;
+        Ok(world.volume_disk)
+    }
+
     async fn running_mounts(&self) -> Result<Vec<ContainerMounts>, RuntimeError> {
         self.request(Op::List, "mounts").await?;
         Ok(self.lock().running_mounts())

@@ -8,13 +8,19 @@ use std::{
 use jaco_model::model::{Mount, MountSource};
 
 use super::{FakeRuntime, world::FakeWorld};
-use crate::container::{ContainerMounts, EngineVolume, RuntimeError, VolumeRequest};
+use crate::container::{ContainerMounts, DiskSpace, EngineVolume, RuntimeError, VolumeRequest};
 
 impl FakeRuntime {
     /// Gives each volume that is created from now on a real directory below this one, named like the volume. Containers do
     /// not see these files: a test writes them in a container's place.
     pub fn keep_volumes_in(&self, directory: &Path) -> &Self {
         self.lock().volume_directory = Some(directory.to_owned());
+        self
+    }
+    /// Sets the space that the engine reports for the disk of its volumes. Writes still succeed.
+    #[doc(hidden)]
+    pub fn set_volume_disk(&self, space: DiskSpace) -> &Self {
+        self.lock().volume_disk = Some(space);
         self
     }
     /// Returns the mounts that a container was created with. `id` is an id or a name.

@@ -22,8 +22,9 @@ use super::{
 };
 use crate::{
     container::{
-        Container, ContainerLogLine, ContainerRequest, ContainerStatus, Credential, EngineEvent,
-        EngineVolume, EventAction, Labels, Network, NetworkRequest, RuntimeError, loaded_name,
+        Container, ContainerLogLine, ContainerRequest, ContainerStatus, Credential, DiskSpace,
+        EngineEvent, EngineVolume, EventAction, Labels, Network, NetworkRequest, RuntimeError,
+        loaded_name,
     },
     reconcile::MountedVolumes,
 };
@@ -39,6 +40,8 @@ pub(super) struct FakeWorld {
     pub(super) images: BTreeMap<String, FakeImage>,
     /// Size of the disk with the images, if it is known.
     pub(super) disk_bytes: Option<u64>,
+    /// Space on the disk with the volumes, if it is known.
+    pub(super) volume_disk: Option<DiskSpace>,
     pub(super) layered_images: LayeredImages,
     pub(super) pulls: BTreeMap<String, VecDeque<Pull>>,
     /// The logins that the registries of images require.
@@ -107,6 +110,7 @@ impl FakeWorld {
             serial: 0,
             images: BTreeMap::new(),
             disk_bytes: None,
+            volume_disk: None,
             layered_images: LayeredImages::default(),
             pulls: BTreeMap::new(),
             logins: BTreeMap::new(),
