@@ -20,6 +20,11 @@ pub(super) fn identify_outage(node: &Node) -> Option<ProblemSubject> {
     }
 }
 
+/// Returns the subject of a node's problem if one of its disks is full.
+pub(super) fn identify_full_disk(node: &Node) -> Option<ProblemSubject> {
+    node.is_ready_without_space().then(|| ProblemSubject::Disk(node.name.clone()))
+}
+
 /// Returns the deployment whose service an action gets going without the node that has its data.
 pub(crate) fn find_recovered_deployment(action: &OperatorAction) -> Option<&str> {
     match action {

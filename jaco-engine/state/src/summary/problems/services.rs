@@ -11,7 +11,7 @@ use jaco_model::model::{
 use super::{
     Symptom,
     authentication::check_authentication,
-    nodes::identify_outage,
+    nodes::{identify_full_disk, identify_outage},
     replicas::{ReplicaCheck, START_GRACE, ServiceDiagnosis, ServiceFault},
 };
 use crate::{
@@ -240,9 +240,17 @@ impl DeploymentCheck<'_> {
     /// Returns the problem of its node, or the failed rollout, that explains a replica's failure.
     fn find_origin(&self, replica: &Replica) -> Option<ProblemSubject> {
         let node = self.state.node(replica.node)?;
-        let full_disk =
-            node.is_ready_without_space().then(|| ProblemSubject::Disk(node.name.clone()));
-        identify_outage(node).or_else(|| self.find_failed_rollout(replica)).or(full_disk)
+        identify_outage(node)
+            .or_else(|| self.find_blocked_target(replica))
+            .or_else(|| self.find_failed_rollout(replica))
+            .or_else(|| identify_full_disk(node))
+    }
+
+    /// Returns the problem of the node that must install the data for which a replica waits.
+    fn find_blocked_target(&self, replica: &Replica) -> Option<ProblemSubject> {
+        let transfer = self.state.holding_transfer(replica)?;
+        let target = self.state.node_named(&transfer.to)?;
+        identify_outage(target).or_else(|| identify_full_disk(target))
     }
 
     fn check_placement(&self, service: &ServiceStatus, is_known: bool) -> Option<Symptom> {
@@ -290,7 +298,9 @@ impl DeploymentCheck<'_> {
         let cause = reason.map(|reason| reason.message).or_else(|| service.reason.clone());
         let diagnosis =
             ServiceDiagnosis::new(ServiceFault::Down, self.now, cause.unwrap_or_default());
-        let mut symptom = self.describe(service, diagnosis, replica).with_grace(OUTAGE_GRACE);
+        let origin = replica.and_then(|own| self.find_blocked_target(own));
+        let mut symptom =
+            self.describe(service, diagnosis, replica).with_grace(OUTAGE_GRACE).with_origin(origin);
 
         // Nobody misses a service that has never run, and its first start may be slow.
         let is_first_start = self.state.is_being_added(name, &service.name)
