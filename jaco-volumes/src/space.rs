@@ -1,7 +1,7 @@
-//! Measures trees and free disk space.
+//! Measures trees and free disk space, and tests whether a disk accepts writes.
 
 use std::{
-    io,
+    io::{self, Write as _},
     os::unix::fs::MetadataExt as _,
     path::Path,
     time::{Duration, Instant},
@@ -18,6 +18,11 @@ const MAX_RESERVED_BYTES: u64 = 1 << 30;
 const STAT_BLOCK_BYTES: u64 = 512;
 /// Databases write their tables at least this often.
 const ACTIVITY_WINDOW: Duration = Duration::from_secs(600);
+
+/// The number and the size of the files that test a disk. They exceed what it takes to turn a copy
+/// into a volume.
+const PROBE_FILES: usize = 16;
+const PROBE_FILE_BYTES: usize = 64 << 10;
 
 /// The size of trees.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -78,6 +83,24 @@ pub fn usable_bytes(path: &Path) -> io::Result<u64> {
 pub fn is_short_of_space(path: &Path) -> io::Result<bool> {
     let DiskSpace { free, reserved } = DiskSpace::measure(path)?;
     Ok(free < 2 * reserved)
+}
+
+/// Writes a few temporary files into a directory. Free space does not show that this works: the disk
+/// may be read-only, out of inodes or over its quota.
+///
+/// # Errors
+/// Fails if a file cannot be created or written.
+#[doc(hidden)]
+pub fn probe_disk(directory: &Path) -> io::Result<()> {
+    let content = vec![1; PROBE_FILE_BYTES];
+    let mut files = Vec::new();
+    for _ in 0..PROBE_FILES {
+        let mut file = tempfile::tempfile_in(directory)?;
+        file.write_all(&content)?;
+        // A file gives its space back when it is closed.
+        files.push(file);
+    }
+    Ok(())
 }
 
 struct DiskSpace {

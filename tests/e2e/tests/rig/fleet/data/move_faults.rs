@@ -13,7 +13,7 @@ use jaco_harness::{
 use serde_json::Value;
 
 /// Counts its starts and stops in the volume. It takes a second to stop.
-const COMPOSE: &str = r#"services:
+pub(super) const COMPOSE: &str = r#"services:
   db:
     image: busybox:rig
     pull_policy: never
@@ -69,6 +69,11 @@ pub(crate) fn a_move_survives_a_fault_in_every_phase(fleet: &mut Fleet) -> Outco
 
 impl MoveRig {
     pub(super) fn start(fleet: &Fleet) -> Outcome<Self> {
+        Self::start_with(fleet, "")
+    }
+
+    /// Also runs a script on each host's disk, which is `$0`, before the engine uses it.
+    pub(super) fn start_with(fleet: &Fleet, script: &str) -> Outcome<Self> {
         let mut rig = Self(
             Cluster::on(
                 Rig::up(&RigOptions { hosts: 3, ..RigOptions::default() })?,
@@ -88,6 +93,7 @@ impl MoveRig {
                     &disk,
                 ],
             )?;
+            run("sh", &["-ec", script, &disk])?;
             host.start_engine()?;
             host.wait_for_engine()?;
         }
