@@ -94,6 +94,8 @@ features! {
         BackupTimeZones,
         /// A completed replica counts towards the minimum that a rollout must keep.
         CompletedReplicas,
+        /// The time of a copy does not depend on how long its report takes to reach the log.
+        CopyDates,
         /// Nodes report the ports on which their daemons listen.
         DaemonPorts,
         /// Data has a lineage, is deleted only on a tombstone, and keeps its protection in a row of its own.

@@ -16,6 +16,7 @@ use super::{
     error::TransferError,
     phase_log::{PhaseLog, RetryLog},
     retry::{self, TransferPosition, UnchangedTimer},
+    send::PhaseStart,
     step::{self, TransferFacts, TransferRole, TransferStep},
 };
 use crate::{command::TransferEvent, retry::Backoff, state::State, watch::StateWatch};
@@ -143,6 +144,7 @@ impl TransferDriver {
         };
         node.progress.show_obstacle(&self.id, obstacle);
 
+        let phase = self.find_phase_start(transfer);
         let event = match step {
             TransferStep::Wait(None) => {
                 self.wait_for_change().await;
@@ -167,8 +169,8 @@ impl TransferDriver {
                 node.check_local_copy(transfer).await?;
                 TransferEvent::Begin
             }
-            TransferStep::Send(plan) => node.send(transfer, &plan).await?,
-            TransferStep::SendFinal => node.send_final(transfer).await?,
+            TransferStep::Send(plan) => node.send(transfer, &plan, phase).await?,
+            TransferStep::SendFinal => node.send_final(transfer, phase).await?,
             TransferStep::Extract(plan) => node.extract(transfer, &plan).await?,
             TransferStep::Archive(content) => node.archive(transfer, content).await?,
             TransferStep::AwaitStop => {
@@ -186,6 +188,14 @@ impl TransferDriver {
             }
         };
         node.report(transfer, event).await
+    }
+
+    fn find_phase_start(&mut self, transfer: &VolumeTransfer) -> PhaseStart {
+        let now = self.started.elapsed();
+        let time_in_phase = self.phase_timer.observe(transfer.step, now);
+        let seen = self.started + now.saturating_sub(time_in_phase);
+
+        PhaseStart { logged_at: transfer.changed_at, seen }
     }
 
     async fn wait_for_change(&mut self) {

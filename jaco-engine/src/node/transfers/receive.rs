@@ -224,7 +224,9 @@ impl NodeTransfers {
             Ok(Some(warning)) if self.state().supports(Feature::DataLineage) => {
                 TransferEvent::Unpacked { bytes, warning: warning.clone() }
             }
-            Ok(_) => TransferEvent::Copied { age: Span(0), pause: Span(0), bytes },
+            Ok(_) => {
+                TransferEvent::Copied { age: Span(0), not_before: None, pause: Span(0), bytes }
+            }
             Err(error) => TransferEvent::Fail(error.message().to_owned()),
         };
         let reported = self.report(transfer, event).await;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 use jaco_api::{
     error::ErrorCode,
-    model::{CopyPolicy, VolumeTransfer},
+    model::{CopyPolicy, Feature, Timestamp, VolumeTransfer},
 };
 use jaco_runtime::reconcile::PauseError;
 use jaco_volumes::{CopySource, PassKind, Roots};
@@ -43,6 +43,15 @@ const MAX_NARROW_PAUSES: usize = 2;
 const MAX_STOP_TIME: Duration = Duration::from_hours(1);
 const CATCH_UP_INTERVAL: Duration = Duration::from_secs(30);
 const MAX_QUEUED_MESSAGES: usize = 4;
+
+/// The start of a transfer's phase. It dates later instants without comparing two clocks.
+#[derive(Clone, Copy)]
+pub(super) struct PhaseStart {
+    /// The time of its log entry.
+    pub(super) logged_at: Timestamp,
+    /// The instant at which this node saw that entry.
+    pub(super) seen: Instant,
+}
 
 /// The timing of a last pass.
 struct CopyTiming {
@@ -157,6 +166,7 @@ impl NodeTransfers {
         &self,
         transfer: &mut VolumeTransfer,
         plan: &SendPlan,
+        phase: PhaseStart,
     ) -> Result<TransferEvent, TransferError> {
         if plan.needs_recovery_key {
             self.require_recovery_key()?;
@@ -186,11 +196,22 @@ impl NodeTransfers {
             LastPass::Stopped => self.finish_stopped(transfer, session).await?,
             LastPass::StoppedUntilSwitch => self.finish_for_switch(transfer, session).await?,
         };
-        Ok(TransferEvent::Copied {
+        Ok(self.describe_sent_copy(transfer, &timing, phase))
+    }
+
+    fn describe_sent_copy(
+        &self,
+        transfer: &VolumeTransfer,
+        timing: &CopyTiming,
+        phase: PhaseStart,
+    ) -> TransferEvent {
+        let not_before = phase.logged_at.after(timing.instant.duration_since(phase.seen));
+        TransferEvent::Copied {
             age: timing.instant.elapsed().into(),
+            not_before: self.state().supports(Feature::CopyDates).then_some(not_before),
             pause: timing.pause.into(),
             bytes: self.progress.sent_bytes(&transfer.id),
-        })
+        }
     }
 
     /// Waits until the rollout has stopped the writers that its first step replaces, so that the
@@ -223,6 +244,7 @@ impl NodeTransfers {
     pub(super) async fn send_final(
         &self,
         transfer: &VolumeTransfer,
+        phase: PhaseStart,
     ) -> Result<TransferEvent, TransferError> {
         let (roots, store) = if self.is_engine_down(&self.state()) {
             self.recall_directories(&transfer.volumes)?
@@ -249,11 +271,8 @@ impl NodeTransfers {
         }
 
         session.send_captured().await?;
-        Ok(TransferEvent::Copied {
-            age: instant.elapsed().into(),
-            pause: Duration::ZERO.into(),
-            bytes: self.progress.sent_bytes(&transfer.id),
-        })
+        let timing = CopyTiming { instant, pause: Duration::ZERO };
+        Ok(self.describe_sent_copy(transfer, &timing, phase))
     }
 
     async fn open_session(

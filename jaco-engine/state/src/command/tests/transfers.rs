@@ -58,7 +58,10 @@ fn list_events() -> Vec<(&'static str, TransferEvent)> {
         ("begin", TransferEvent::Begin),
         ("stop", TransferEvent::Stop),
         ("resume", TransferEvent::Resume),
-        ("copied", TransferEvent::Copied { age: Span(0), pause: Span(0), bytes: 1 }),
+        (
+            "copied",
+            TransferEvent::Copied { age: Span(0), not_before: None, pause: Span(0), bytes: 1 },
+        ),
         ("archived", TransferEvent::Archived { backup: Box::default(), warning: None }),
         ("extracted", TransferEvent::Extracted(None)),
         ("halted", TransferEvent::Halted),

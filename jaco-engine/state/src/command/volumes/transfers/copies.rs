@@ -23,6 +23,8 @@ use crate::{
 const EXPORT_LIFETIME: Duration = Duration::from_mins(10);
 /// The same for the last download of several volumes, which waits for the others.
 const GROUP_EXPORT_LIFETIME: Duration = Duration::from_hours(24);
+/// The time after which a node gives up submitting a report.
+const MAX_REPORT_DELAY: Span = Span::secs(10);
 
 /// Deletes a copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -157,8 +159,20 @@ fn list_read_lineages(state: &State, transfer: &VolumeTransfer) -> Lineages {
     lineages
 }
 
+/// Returns the time of a copy whose report has reached the log `now`.
+///
+/// Its `age` leaves out the time that the report was on its way, for example during an election,
+/// and the copy lacks the writes of that time. `not_before` is free of that error, but is too early
+/// by the time that the source took to learn of the phase, which is long after a restart.
+pub(super) fn date_copy(now: Timestamp, age: Span, not_before: Option<Timestamp>) -> Timestamp {
+    let latest = now.0.saturating_sub(age.0);
+    let earliest = latest.saturating_sub(MAX_REPORT_DELAY.0);
+
+    Timestamp(not_before.map_or(latest, |time| time.0.clamp(earliest, latest)))
+}
+
 /// Records a verified copy. A standing copy supersedes the others of its volumes.
-pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, age: Span) {
+pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, taken_at: Timestamp) {
     let Some(mut own) = tx.view().copy(&transfer.copy).cloned() else { return };
     let now = tx.at();
 
@@ -170,7 +184,7 @@ pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, age:
         *is_copied |= transfer.is_final;
     }
     own.fails_over = tx.view().failover_policy(&own).is_some();
-    own.taken_at = Some(Timestamp(now.0.saturating_sub(age.0)));
+    own.taken_at = Some(taken_at);
     let lifetime = if own.volumes.len() > 1 { GROUP_EXPORT_LIFETIME } else { EXPORT_LIFETIME };
     own.expires_at = (transfer.kind == TransferKind::Export).then(|| now.after(lifetime));
 

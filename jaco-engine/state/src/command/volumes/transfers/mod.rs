@@ -12,7 +12,7 @@ mod switch;
 use jaco_model::{
     error::ErrorCode,
     model::{
-        AuditType, DeletionCause, Feature, NodeName, Span, TransferKind, TransferPhase,
+        AuditType, DeletionCause, Feature, NodeName, Span, Timestamp, TransferKind, TransferPhase,
         VolumeBackup, VolumeRef, VolumeTransfer,
     },
 };
@@ -59,6 +59,9 @@ pub enum TransferEvent {
     Copied {
         /// The time since the instant that the copy shows.
         age: Span,
+        /// That instant at the earliest, by the clock of the log. Since 0.1.3.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        not_before: Option<Timestamp>,
         /// The time for which the writers were interrupted.
         pause: Span,
         /// The bytes that were sent.

@@ -2,7 +2,7 @@
 //!
 //! Members of 0.1.2 apply the same entries, so the result of an existing case must never change.
 
-use jaco_model::model::{Span, Timestamp, TransferKind, TransferPhase, VolumeRef, VolumeTransfer};
+use jaco_model::model::{Timestamp, TransferKind, TransferPhase, VolumeRef, VolumeTransfer};
 
 use super::{TransferEvent, backups, copies, recovery, switch};
 use crate::{
@@ -32,11 +32,12 @@ pub(super) fn apply_event(
         }
         (Copying, Event::Stop) => stop_for_last_pass(tx, transfer),
         (Stopped, Event::Resume) => Ok(Copying),
-        (phase, Event::Copied { age, pause, bytes }) if phase == last_pass_phase => {
+        (phase, Event::Copied { age, not_before, pause, bytes }) if phase == last_pass_phase => {
             switch::check_source(tx.view(), transfer)?;
             transfer.pause = *pause;
             transfer.sent_bytes = *bytes;
-            copies::complete(tx, transfer, *age);
+            let taken_at = copies::date_copy(tx.at(), *age, *not_before);
+            copies::complete(tx, transfer, taken_at);
             choose_use_of_copy(tx, transfer)
         }
         (Copying, Event::Extracted(warning)) => {
@@ -47,7 +48,7 @@ pub(super) fn apply_event(
         (Copying, Event::Unpacked { bytes, warning }) => {
             transfer.reason = Some(warning.clone());
             transfer.sent_bytes = *bytes;
-            copies::complete(tx, transfer, Span(0));
+            copies::complete(tx, transfer, tx.at());
             Ok(Ready)
         }
         (Archiving, Event::Archived { backup, warning }) => {

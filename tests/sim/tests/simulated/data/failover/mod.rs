@@ -1,6 +1,7 @@
 //! Tests failovers where they meet other features.
 
 mod announced_loss;
+mod copy_dates;
 mod unfit_targets;
 
 use std::{fs, time::Duration};

@@ -9,6 +9,19 @@ use crate::testing::{
 };
 
 #[test]
+fn a_copy_is_dated_by_the_later_of_the_two_times_that_it_cannot_precede() {
+    for (case, not_before, expected) in [
+        ("a report of 0.1.2", None, 99_000),
+        ("a report that waited for an election", Some(96_000), 96_000),
+        ("a source that was restarted during the phase", Some(1_000), 89_000),
+        ("a new leader whose clock is behind", Some(500_000), 99_000),
+    ] {
+        let taken_at = date_copy(Timestamp(100_000), Span::secs(1), not_before.map(Timestamp));
+        assert_eq!(taken_at, Timestamp(expected), "{case}");
+    }
+}
+
+#[test]
 fn a_witness_removes_only_its_own_volumes_from_a_copy() {
     let mut rows = VolumeRows::new();
     rows.put_volume("data", |_| {});
