@@ -26,8 +26,8 @@ impl DiskUsage {
     }
 }
 
-/// Measures the disks. Returns `None` if that of the engine or of the data directory is unknown, as
-/// that of an engine on another host is.
+/// Measures the disks. Returns `None` if the engine's or the data directory's disk is unknown, for
+/// example because the engine is on another host.
 pub(super) async fn measure_disks(
     runtime: &dyn ContainerRuntime,
     data_dir: &Path,

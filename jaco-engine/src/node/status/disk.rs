@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 /// Time between two measurements.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The same for the volumes, which takes a thread.
+/// Time between two measurements of the disk of the volumes. Each needs a blocking thread.
 const VOLUME_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Free space that is enough on a disk of any size. A small disk needs a twentieth of its size.
 const ENOUGH_BYTES: u64 = 256 << 20;
@@ -28,7 +28,7 @@ pub(crate) async fn watch_data_disk(directory: PathBuf, is_full: watch::Sender<b
     }
 }
 
-/// Publishes whether the disk of the volumes is nearly full. It need not be that of the images.
+/// Publishes whether the disk of the volumes is nearly full. The images may be on another disk.
 pub(crate) async fn watch_volume_disk(
     runtime: Arc<dyn ContainerRuntime>,
     mut engine: watch::Receiver<EngineStatus>,

@@ -30,7 +30,7 @@ impl EngineImage {
 
 /// Used part of a disk above which it is full, and the part at which it no longer is, in thousandths.
 const FULL_PERMILLE: (u32, u32) = (950, 930);
-/// Free bytes that are enough, whatever part of the disk they are, and those that are enough again.
+/// Free bytes with which no disk counts as full, and the free bytes with which a full one recovers.
 const SUFFICIENT_BYTES: (u64, u64) = (10 << 30, 12 << 30);
 
 /// Space on a disk.
