@@ -28,7 +28,7 @@ use crate::{
     index,
     inode::Inode,
     rewrites::TreeRewrites,
-    space::require_space,
+    space::{require_inodes, require_space},
     walk::{Roots, StampPolicy, TreeWalk},
     worker::Cancellation,
 };
@@ -198,6 +198,7 @@ impl Mirror {
         let may_write = || -> Result<()> {
             self.cancellation.check()?;
             require_space(&self.path, 0)?;
+            require_inodes(&self.path)?;
             Ok(())
         };
         let written = write(&mut self.writer, &may_write)?;
@@ -252,6 +253,7 @@ impl Mirror {
 
         // Replaying the journal may take as much space again.
         require_space(&self.path, self.journal_bytes + message.len() as u64)?;
+        require_inodes(&self.path)?;
         if self.is_complete {
             self.append_to_journal(message)?;
         } else {

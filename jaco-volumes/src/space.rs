@@ -14,6 +14,8 @@ use crate::{
 
 /// Copies leave a twentieth of a disk free, up to this amount.
 const MAX_RESERVED_BYTES: u64 = 1 << 30;
+/// The same for its inodes.
+const MAX_RESERVED_INODES: u64 = 10_000;
 /// The unit in which `stat` reports allocated space.
 const STAT_BLOCK_BYTES: u64 = 512;
 /// Databases write their tables at least this often.
@@ -95,7 +97,9 @@ pub fn probe_disk(directory: &Path) -> io::Result<()> {
     let content = vec![1; PROBE_FILE_BYTES];
     let mut files = Vec::new();
     for _ in 0..PROBE_FILES {
-        let mut file = tempfile::tempfile_in(directory)?;
+        // The system's error for a lack of inodes speaks of space.
+        let explain = |error| require_inodes(directory).err().unwrap_or(error);
+        let mut file = tempfile::tempfile_in(directory).map_err(explain)?;
         file.write_all(&content)?;
         // A file gives its space back when it is closed.
         files.push(file);
@@ -122,6 +126,17 @@ impl DiskSpace {
 pub(crate) fn require_space(path: &Path, bytes: u64) -> io::Result<()> {
     if usable_bytes(path)? <= bytes {
         return Err(io::Error::new(io::ErrorKind::StorageFull, "the disk is almost full"));
+    }
+    Ok(())
+}
+
+/// Fails unless the disk with this path has inodes to spare. Only copies need many, so a lack of them
+/// does not keep a node from sending its volumes or from storing backups.
+pub(crate) fn require_inodes(path: &Path) -> io::Result<()> {
+    // File systems without a limit report a total of zero.
+    let disk = rustix::fs::statvfs(path)?;
+    if disk.f_favail < MAX_RESERVED_INODES.min(disk.f_files / 20) {
+        return Err(io::Error::new(io::ErrorKind::StorageFull, "the disk is almost out of inodes"));
     }
     Ok(())
 }

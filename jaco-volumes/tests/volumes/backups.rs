@@ -160,6 +160,21 @@ fn an_interruption_at_any_step_leaves_every_snapshot_whole() {
 }
 
 #[test]
+fn a_restore_leaves_inodes_to_the_applications() {
+    let fixture = CopyFixture::new();
+    fixture.run("seq 500 | split -l 1; mkdir -p ../mirror");
+    let snapshot = fixture.back_up();
+    let Some(_disk) = SmallDisk::mount_with_inodes(&fixture.path("mirror"), 400) else { return };
+
+    let roots = [("data".to_owned(), "v".to_owned())].into();
+    let result = fixture.repository().restore(&snapshot, &roots, &mut fixture.open_mirror(), drop);
+
+    let error = result.unwrap_err();
+    assert!(error.is_disk_full() && error.to_string().contains("inodes"), "{error}");
+    fixture.run("cd ../mirror; seq 10 | xargs touch");
+}
+
+#[test]
 fn backups_can_be_deleted_from_a_disk_that_they_have_filled() {
     let fixture = CopyFixture::new();
     fs::create_dir(fixture.path("repository")).unwrap();

@@ -14,8 +14,18 @@ impl SmallDisk {
     /// if this machine does not allow it.
     #[must_use]
     pub fn mount(directory: &Path, kibibytes: u32) -> Option<Self> {
+        Self::mount_with(directory, &format!("size={kibibytes}k"))
+    }
+
+    /// Works like [`mount`](Self::mount), for a disk that has room for this number of files.
+    #[must_use]
+    pub fn mount_with_inodes(directory: &Path, inodes: u32) -> Option<Self> {
+        Self::mount_with(directory, &format!("size=64m,nr_inodes={inodes}"))
+    }
+
+    fn mount_with(directory: &Path, options: &str) -> Option<Self> {
         let mounted = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", &format!("size={kibibytes}k"), "jaco-test"])
+            .args(["-t", "tmpfs", "-o", options, "jaco-test"])
             .arg(directory)
             .stderr(Stdio::null())
             .status();
