@@ -11,7 +11,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::model::{AssignedFile, ExecCommand, Timestamp};
+use jaco_api::model::{AssignedFile, DiskFault, ExecCommand, Timestamp};
 use jaco_runtime::{
     Capability, ContainerRuntime, RuntimeError,
     container::{
@@ -253,6 +253,12 @@ impl ContainerRuntime for EngineLink {
     }
     async fn volume_disk(&self) -> Result<Option<DiskSpace>, RuntimeError> {
         self.query(self.engine.volume_disk()).await
+    }
+    async fn disk_fault(
+        &self,
+        known: Option<DiskFault>,
+    ) -> Result<Option<DiskFault>, RuntimeError> {
+        self.query(self.engine.disk_fault(known)).await
     }
     async fn set_paused(&self, id: &str, is_paused: bool) -> Result<(), RuntimeError> {
         self.query(self.engine.set_paused(id, is_paused)).await

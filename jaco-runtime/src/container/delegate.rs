@@ -10,7 +10,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_model::model::Timestamp;
+use jaco_model::model::{DiskFault, Timestamp};
 
 use super::{
     AssignedFile, Capability, Connection, Container, ContainerLogQuery, ContainerMounts,
@@ -69,6 +69,7 @@ macro_rules! for_all_methods {
             async remove_volume(name: &str) -> ();
             async volumes() -> Vec<EngineVolume>;
             async volume_disk() -> Option<DiskSpace>;
+            async disk_fault(known: Option<DiskFault>) -> Option<DiskFault>;
             async running_mounts() -> Vec<ContainerMounts>;
 
             async list(labels: &Labels) -> Vec<ContainerSummary>;

@@ -36,10 +36,10 @@ pub use images::name::loaded_name;
 pub(crate) use images::name::{digest_as_tag, with_default_tag};
 pub use images::source::{ImageSource, NoImageSource};
 pub use images::{DiskSpace, EngineImage};
-use jaco_model::model::Timestamp;
 pub use jaco_model::model::{
     AssignedFile, ExecCommand, PathInfo, PathKind, Signal, StoredImage, TerminalSize,
 };
+use jaco_model::model::{DiskFault, Timestamp};
 pub use labels::{Labels, label};
 pub use types::*;
 pub use volumes::{ContainerMounts, EngineVolume};
@@ -207,6 +207,14 @@ pub trait ContainerRuntime: Send + Sync + 'static {
     #[doc(hidden)]
     async fn volume_disk(&self) -> Result<Option<DiskSpace>, RuntimeError> {
         Ok(None)
+    }
+    /// Returns a fault of the disks of images or volumes that their free space does not show. `known` is the last result.
+    #[doc(hidden)]
+    async fn disk_fault(
+        &self,
+        known: Option<DiskFault>,
+    ) -> Result<Option<DiskFault>, RuntimeError> {
+        Ok(known)
     }
     /// Lists all containers that are alive, including those that JACO did not create, with the data that they may change.
     /// By default, every volume that a container mounts counts as writable, and host paths are unknown.

@@ -38,7 +38,10 @@ use std::{
 
 use async_trait::async_trait;
 use bollard::{API_DEFAULT_VERSION, ClientVersion, Docker};
-use jaco_model::{model::Timestamp, sync::LockExt as _};
+use jaco_model::{
+    model::{DiskFault, Timestamp},
+    sync::LockExt as _,
+};
 
 use self::{
     configuration::{CONTAINERD_CONFIG, EngineConfig},
@@ -359,6 +362,13 @@ impl ContainerRuntime for DockerRuntime {
     }
     async fn volume_disk(&self) -> Result<Option<DiskSpace>, RuntimeError> {
         self.measure_volume_disk().await
+    }
+
+    async fn disk_fault(
+        &self,
+        known: Option<DiskFault>,
+    ) -> Result<Option<DiskFault>, RuntimeError> {
+        self.examine_disks(known).await
     }
     async fn running_mounts(&self) -> Result<Vec<ContainerMounts>, RuntimeError> {
         self.list_running_mounts().await

@@ -19,6 +19,7 @@ mod compat;
 mod container;
 mod cron;
 mod deployment;
+mod disk_fault;
 mod doctor;
 mod domain;
 mod edge;
@@ -99,6 +100,8 @@ pub use deployment::{
     RolloutPhase, VolumeSpec,
     compat::{ManifestDocument, PlannedService, Revision},
 };
+#[doc(hidden)]
+pub use disk_fault::{DiskFault, DiskFaultKind, NodeDisk};
 pub use doctor::{Check, DoctorReport, Finding, FindingOutcome, UnknownCheck, after_repair};
 pub use domain::{Domain, InvalidDomain};
 #[doc(hidden)]

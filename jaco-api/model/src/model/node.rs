@@ -138,7 +138,7 @@ pub struct Node {
     pub condition: NodeCondition,
     /// The time at which it entered this condition, by the leader's clock.
     pub condition_since: Timestamp,
-    /// The reason for this condition. A ready node has one only while a disk is nearly full, see
+    /// The reason for this condition. A ready node has one only while a disk is nearly full or has failed, see
     /// [`Node::is_ready_without_space`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
@@ -187,10 +187,17 @@ impl Node {
         matches!(self.availability, Availability::Draining | Availability::Leaving)
     }
 
-    /// Returns true if it can run its replicas, but its disk has too little space for new ones.
+    /// Returns true if it can run its replicas, but its disk has too little space for new ones, or has failed.
     #[must_use]
     pub fn is_ready_without_space(&self) -> bool {
         self.condition == NodeCondition::Ready && self.reason.is_some()
+    }
+
+    /// Returns the fault of a disk that it reports, if this version knows that fault.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn disk_fault(&self) -> Option<super::DiskFault> {
+        super::DiskFault::from_reason(self.reason.as_ref()?)
     }
 
     /// Returns true if the replicas that cannot move must be deleted.

@@ -47,7 +47,7 @@ use crate::{
         parts::NodeParts,
         repos,
         status::{
-            disk::{watch_data_disk, watch_volume_disk},
+            disk::{watch_data_disk, watch_engine_disks},
             load::measure_load,
             readiness::Readiness,
             report::{NodeStatusReporter, report_node_status},
@@ -98,8 +98,8 @@ impl MemberTasks {
         let assignments = Arc::new(assignments);
         let lease = Arc::clone(&membership.lease);
         let leased = lease.subscribe();
-        let (data_disk, data_disk_full) = watch::channel(false);
-        let (volume_disk, volume_disk_full) = watch::channel(false);
+        let (data_disk, data_disk_fault) = watch::channel(None);
+        let (engine_disks, engine_disk_fault) = watch::channel(None);
         let (measured, load) = watch::channel(pb::NodeLoad::default());
         let (accepted, accepted_addresses) = watch::channel(None);
         let (ended, end) = watch::channel(None);
@@ -137,8 +137,8 @@ impl MemberTasks {
             readiness: node.dependencies.readiness.clone(),
             present_replicas: agent.present_replicas(),
             disk_full: agent.image_cleaner().disk_full(),
-            volume_disk_full,
-            data_disk_full,
+            engine_disk_fault,
+            data_disk_fault,
         };
         let certificate_renewal = CertificateRenewal {
             membership: Arc::clone(&membership),
@@ -163,7 +163,7 @@ impl MemberTasks {
         });
         node.dependencies.image_cleaner.send_replace(Arc::downgrade(&image_cleaner));
         background.spawn(image_cleaner.run());
-        background.spawn(watch_volume_disk(engine.clone(), agent.engine(), volume_disk));
+        background.spawn(watch_engine_disks(engine.clone(), agent.engine(), engine_disks));
         let transfers = Arc::new(NodeTransfers::new(
             open_targets(node, &m()),
             Arc::clone(&engine),

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use jaco_api::model::{Actor, Feature};
+use jaco_api::model::{Actor, Feature, NodeDisk};
 use jaco_runtime::ContainerRuntime;
 
 use crate::{command::UpdateMonitoring, rpc::Membership, state::State};
@@ -12,17 +12,17 @@ const REPORT_SHARE: f32 = 0.9;
 /// The used share below which the report is withdrawn. It is lower, so that the report does not flap.
 const WITHDRAW_SHARE: f32 = 0.87;
 
-/// How full the disk of a directory is.
+/// How full a disk is.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct DiskUsage {
-    pub(super) directory: &'static str,
+    pub(super) disk: NodeDisk,
     pub(super) used_share: f32,
 }
 
 impl DiskUsage {
     /// Takes both amounts in any one unit. Like `df`, it ignores the space that is reserved for root.
-    fn new(directory: &'static str, used: u64, available: u64) -> Self {
-        Self { directory, used_share: used as f32 / (used + available).max(1) as f32 }
+    fn new(disk: NodeDisk, used: u64, available: u64) -> Self {
+        Self { disk, used_share: used as f32 / (used + available).max(1) as f32 }
     }
 }
 
@@ -35,12 +35,12 @@ pub(super) async fn measure_disks(
     let Ok(Some(engine)) = runtime.image_disk().await else { return None };
     let Ok(data) = rustix::fs::statvfs(data_dir) else { return None };
     let mut disks = vec![
-        DiskUsage::new("engine", engine.used_bytes, engine.available_bytes),
-        DiskUsage::new("data", data.f_blocks.saturating_sub(data.f_bfree), data.f_bavail),
+        DiskUsage::new(NodeDisk::Images, engine.used_bytes, engine.available_bytes),
+        DiskUsage::new(NodeDisk::Data, data.f_blocks.saturating_sub(data.f_bfree), data.f_bavail),
     ];
 
     if let Some(volumes) = runtime.volume_disk().await.ok()? {
-        disks.push(DiskUsage::new("volumes", volumes.used_bytes, volumes.available_bytes));
+        disks.push(DiskUsage::new(NodeDisk::Volumes, volumes.used_bytes, volumes.available_bytes));
     }
     Some(disks)
 }
@@ -54,9 +54,7 @@ pub(super) async fn report_disks(membership: &Membership, state: &State, disks: 
         return;
     }
 
-    let report = filling.map(|DiskUsage { directory, used_share }| {
-        format!("the disk of its {directory} directory has reached {:.0}%", used_share * 100.0)
-    });
+    let report = filling.map(|usage| usage.disk.to_filling_report(usage.used_share));
     let actor = Actor::system(Some(membership.name.clone()));
     let change = UpdateMonitoring::ReportDisk(membership.id, report);
     if let Err(error) = membership.submitter.submit(actor, None, change.into()).await {

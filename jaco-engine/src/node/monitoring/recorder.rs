@@ -83,7 +83,7 @@ impl NodeMonitoring {
         let data_dir = durable::directory_of(&self.directory);
         let Some(disks) = measure_disks(runtime, data_dir).await else { return };
         self.latest.lock_anyway().disks =
-            disks.iter().map(|disk| (disk.directory, disk.used_share)).collect();
+            disks.iter().map(|usage| (usage.disk.label(), usage.used_share)).collect();
         report_disks(membership, state, &disks).await;
     }
 

@@ -3,7 +3,10 @@
 use std::{collections::BTreeSet, net::SocketAddr, sync::Arc, time::Duration};
 
 use jaco_api::{
-    model::{Actor, Intent, MeshFacts, Node, NodeCondition, NodeFacts, NodeId},
+    model::{
+        Actor, DiskFault, DiskFaultKind, Intent, MeshFacts, Node, NodeCondition, NodeDisk,
+        NodeFacts, NodeId,
+    },
     sync::replace_if_different,
 };
 use jaco_runtime::reconcile::EngineStatus;
@@ -18,13 +21,7 @@ use crate::{
     state::State,
 };
 
-/// The reason of a ready node with a nearly full disk. It has no number, so that it does not change all the time.
-const DISK_FULL: &str = "it gets only replicas that fit nowhere else: \
-                         less than 5% of the container engine's disk is free";
-/// The scheduler of every version knows both by the words "container engine's disk".
-const VOLUME_DISK_FULL: &str = "it gets only replicas that fit nowhere else: \
-                                less than 5% of the container engine's disk for volumes is free";
-const DATA_DISK_FULL: &str = "it gets no new replicas: the disk of its data directory is full";
+const FULL_IMAGE_DISK: DiskFault = DiskFault { disk: NodeDisk::Images, kind: DiskFaultKind::Full };
 
 /// The inputs for the node's facts and condition.
 pub(crate) struct NodeStatusReporter {
@@ -45,10 +42,9 @@ pub(crate) struct NodeStatusReporter {
     pub(crate) present_replicas: watch::Receiver<Option<BTreeSet<String>>>,
     /// True while the disk of the container engine has too little space for another image.
     pub(crate) disk_full: watch::Receiver<bool>,
-    /// True while the disk of the volumes is nearly full.
-    pub(crate) volume_disk_full: watch::Receiver<bool>,
-    /// True while the disk of the data directory is nearly full.
-    pub(crate) data_disk_full: watch::Receiver<bool>,
+    /// Any other fault of the engine's disks.
+    pub(crate) engine_disk_fault: watch::Receiver<Option<DiskFault>>,
+    pub(crate) data_disk_fault: watch::Receiver<Option<DiskFault>>,
 }
 
 /// The inputs that can change while the node runs.
@@ -59,8 +55,7 @@ struct HostStatus {
     engine: EngineStatus,
     isolation: Isolation,
     network_check: NetworkCheck,
-    /// The reason if one of the disks is full.
-    disk_full: Option<&'static str>,
+    disk_fault: Option<DiskFault>,
 }
 
 /// Submits a change whenever the node's facts or condition in the state are out of date, until the state
@@ -73,19 +68,18 @@ pub(crate) async fn report_node_status(
     let mut pauses = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
     loop {
         let newest = state.newest();
-        let disks = [
-            (&mut reporter.data_disk_full, DATA_DISK_FULL),
-            (&mut reporter.disk_full, DISK_FULL),
-            (&mut reporter.volume_disk_full, VOLUME_DISK_FULL),
+        let disk_faults = [
+            *reporter.data_disk_fault.borrow_and_update(),
+            reporter.disk_full.borrow_and_update().then_some(FULL_IMAGE_DISK),
+            *reporter.engine_disk_fault.borrow_and_update(),
         ];
-        let full = disks.map(|(is_full, reason)| is_full.borrow_and_update().then_some(reason));
         let status = HostStatus {
             addresses: *reporter.addresses.borrow_and_update(),
             mesh: reporter.mesh.borrow_and_update().clone(),
             engine: reporter.engine.borrow_and_update().clone(),
             isolation: reporter.isolation.borrow_and_update().clone(),
             network_check: reporter.network_check.borrow_and_update().clone(),
-            disk_full: full.into_iter().flatten().next(),
+            disk_fault: disk_faults.into_iter().flatten().next(),
         };
         let caught_up = *reporter.caught_up.borrow_and_update();
         let readiness = Readiness::of(caught_up, &status.isolation, &status.network_check);
@@ -122,8 +116,8 @@ pub(crate) async fn report_node_status(
             Ok(()) = reporter.mesh.changed() => {}
             Ok(()) = reporter.version.changed() => {}
             Ok(()) = reporter.disk_full.changed() => {}
-            Ok(()) = reporter.volume_disk_full.changed() => {}
-            Ok(()) = reporter.data_disk_full.changed() => {}
+            Ok(()) = reporter.engine_disk_fault.changed() => {}
+            Ok(()) = reporter.data_disk_fault.changed() => {}
         }
     }
 }
@@ -232,7 +226,7 @@ fn condition(
             Some((NodeCondition::Degraded, Some(reason.clone())))
         }
         (Isolation::Loaded(_), EngineStatus::Up(_), NetworkCheck::Passed) => {
-            Some((NodeCondition::Ready, status.disk_full.map(str::to_owned)))
+            Some((NodeCondition::Ready, status.disk_fault.map(DiskFault::to_reason)))
         }
         // Replicas on this node keep running, because some nodes may still reach them.
         (Isolation::Loaded(_), EngineStatus::Up(_), NetworkCheck::Failing(missing)) => {
@@ -300,8 +294,8 @@ mod tests {
             readiness: watch::Sender::default(),
             present_replicas: watch::channel(None).1,
             disk_full: watch::channel(false).1,
-            volume_disk_full: watch::channel(false).1,
-            data_disk_full: watch::channel(false).1,
+            engine_disk_fault: watch::channel(None).1,
+            data_disk_fault: watch::channel(None).1,
         }
     }
 
@@ -312,7 +306,7 @@ mod tests {
             engine: EngineStatus::Up(version()),
             isolation: Isolation::Loaded(BTreeSet::new()),
             network_check: NetworkCheck::Passed,
-            disk_full: None,
+            disk_fault: None,
         }
     }
 
@@ -380,12 +374,13 @@ mod tests {
 
     #[test]
     fn a_node_with_a_full_disk_is_ready_and_says_that_it_gets_no_new_replicas() {
-        let full = HostStatus { disk_full: Some(DISK_FULL), ..up() };
+        let full = HostStatus { disk_fault: Some(FULL_IMAGE_DISK), ..up() };
         let ready = row(NodeCondition::Ready);
         let update = required_update(&ready, &reporter(), &full, true).unwrap();
         let (condition, reason) = update.condition.unwrap();
-        assert_eq!((condition, reason.as_deref()), (NodeCondition::Ready, Some(DISK_FULL)));
+        assert_eq!(condition, NodeCondition::Ready);
         let reported = Node { reason, ..ready };
+        assert_eq!(reported.disk_fault(), Some(FULL_IMAGE_DISK));
         assert!(reported.is_ready_without_space());
         assert_eq!(required_update(&reported, &reporter(), &full, true), None);
         let update = required_update(&reported, &reporter(), &up(), true).unwrap();

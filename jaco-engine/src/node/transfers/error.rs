@@ -59,8 +59,8 @@ impl TransferError {
             _ if error.is_disk_full() => Self::Fail(ApiError::new(ErrorCode::DiskFull, message)),
             _ if is_read_only(&error) => Self::fail(format!(
                 "{message}; the daemon must be able to write to the volumes of the container \
-                 engine and to the target: under systemd, add their directories to \
-                 `ReadWritePaths`"
+                 engine and to the target: unless `dmesg` shows that the disk has failed, add \
+                 their directories to `ReadWritePaths` of the systemd unit"
             )),
             _ => Self::fail(message),
         }

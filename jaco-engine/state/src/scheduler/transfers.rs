@@ -31,7 +31,8 @@ pub fn refuse_target(state: &State, group: &DataGroup<'_>, node: &Node) -> Optio
         return Some(format!("{} is {}", node.name, node.status));
     }
     if let Some(reason) = &node.reason {
-        return Some(format!("{}: {reason}", node.name));
+        let cause = node.disk_fault().map_or_else(|| reason.clone(), |fault| fault.to_string());
+        return Some(format!("{}: {cause}", node.name));
     }
 
     // Sidecars are placed with their main services.

@@ -8,7 +8,7 @@ use std::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use jaco_model::model::{Health, MountSource, Timestamp};
+use jaco_model::model::{DiskFault, Health, MountSource, Timestamp};
 use tokio::{io::AsyncWriteExt as _, sync::broadcast};
 
 use super::{
@@ -230,6 +230,12 @@ impl ContainerRuntime for FakeRuntime {
         let world = self.lock();
         world.check_reachable()?;
         Ok(world.volume_disk)
+    }
+
+    async fn disk_fault(&self, _: Option<DiskFault>) -> Result<Option<DiskFault>, RuntimeError> {
+        let world = self.lock();
+        world.check_reachable()?;
+        Ok(world.disk_fault)
     }
 
     async fn running_mounts(&self) -> Result<Vec<ContainerMounts>, RuntimeError> {

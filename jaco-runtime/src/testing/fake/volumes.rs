@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_model::model::{Mount, MountSource};
+use jaco_model::model::{DiskFault, Mount, MountSource};
 
 use super::{FakeRuntime, world::FakeWorld};
 use crate::container::{ContainerMounts, DiskSpace, EngineVolume, RuntimeError, VolumeRequest};
@@ -21,6 +21,12 @@ impl FakeRuntime {
     #[doc(hidden)]
     pub fn set_volume_disk(&self, space: DiskSpace) -> &Self {
         self.lock().volume_disk = Some(space);
+        self
+    }
+    /// Sets the fault that the engine reports for its disks. Writes still succeed.
+    #[doc(hidden)]
+    pub fn set_disk_fault(&self, fault: Option<DiskFault>) -> &Self {
+        self.lock().disk_fault = fault;
         self
     }
     /// Returns the mounts that a container was created with. `id` is an id or a name.

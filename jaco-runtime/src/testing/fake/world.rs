@@ -9,7 +9,7 @@ use std::{
 };
 
 use jaco_model::{
-    model::{Health, Healthcheck, Mount, MountSource, Timestamp, overlap},
+    model::{DiskFault, Health, Healthcheck, Mount, MountSource, Timestamp, overlap},
     sync::LockExt as _,
 };
 use tokio::{sync::broadcast, time::Instant};
@@ -42,6 +42,7 @@ pub(super) struct FakeWorld {
     pub(super) disk_bytes: Option<u64>,
     /// Space on the disk with the volumes, if it is known.
     pub(super) volume_disk: Option<DiskSpace>,
+    pub(super) disk_fault: Option<DiskFault>,
     pub(super) layered_images: LayeredImages,
     pub(super) pulls: BTreeMap<String, VecDeque<Pull>>,
     /// The logins that the registries of images require.
@@ -111,6 +112,7 @@ impl FakeWorld {
             images: BTreeMap::new(),
             disk_bytes: None,
             volume_disk: None,
+            disk_fault: None,
             layered_images: LayeredImages::default(),
             pulls: BTreeMap::new(),
             logins: BTreeMap::new(),

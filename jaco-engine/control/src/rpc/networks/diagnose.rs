@@ -6,7 +6,9 @@ use std::{sync::Arc, time::Duration};
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Check, DoctorReport, Finding, Listener, Node, NodeName, Span, Timestamp},
+    model::{
+        Check, DiskFaultKind, DoctorReport, Finding, Listener, Node, NodeName, Span, Timestamp,
+    },
     pb::{self, relay_client::RelayClient},
 };
 use tonic::Response;
@@ -63,16 +65,15 @@ fn closed_port(listener: Listener) -> Option<Finding> {
     Some(Finding::failed(Check::Node, subject, cause, fix))
 }
 
-/// Returns a failed finding for a node that has reported a full disk.
+/// Returns a failed finding for a node that has reported a full or failed disk.
 fn full_disk(state: &State, node: &Node) -> Option<Finding> {
-    let reason =
-        state.node(node.id).filter(|node| node.is_ready_without_space())?.reason.clone()?;
-    Some(Finding::failed(
-        Check::Node,
-        "disk",
-        reason,
-        "free some space on that disk; `jaco image prune` removes unused images",
-    ))
+    let node = state.node(node.id).filter(|node| node.is_ready_without_space())?;
+    let fix = match node.disk_fault() {
+        Some(fault) if fault.kind == DiskFaultKind::Failed => "repair the disk, and mount it again",
+        Some(fault) if !fault.may_yield_to_pruning() => "delete some files on that disk",
+        _ => "free some space on that disk; `jaco image prune` removes unused images",
+    };
+    Some(Finding::failed(Check::Node, "disk", node.reason.clone()?, fix))
 }
 
 /// Returns a failed finding if the clock of another node differs much from that of this node. `here` is this node.

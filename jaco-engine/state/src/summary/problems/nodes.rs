@@ -1,9 +1,10 @@
-//! Finds the problems of nodes: outages, full disks, and drains that wait for an operator.
+//! Finds the problems of nodes: outages, faults of disks, and drains that wait for an operator.
 
 use std::time::Duration;
 
 use jaco_model::model::{
-    Node, NodeCondition, OperatorAction, ProblemKind, ProblemSubject, Remedy, Timestamp,
+    DiskFault, DiskFaultKind, Node, NodeCondition, NodeDisk, OperatorAction, ProblemKind,
+    ProblemSubject, Remedy, Timestamp,
 };
 
 use super::Symptom;
@@ -20,7 +21,7 @@ pub(super) fn identify_outage(node: &Node) -> Option<ProblemSubject> {
     }
 }
 
-/// Returns the subject of a node's problem if one of its disks is full.
+/// Returns the subject of a node's problem if one of its disks is full or has failed.
 pub(super) fn identify_full_disk(node: &Node) -> Option<ProblemSubject> {
     node.is_ready_without_space().then(|| ProblemSubject::Disk(node.name.clone()))
 }
@@ -39,7 +40,7 @@ pub(super) fn check_nodes(state: &State, others: &[Symptom], now: Timestamp) -> 
     let mut found = Vec::new();
     for node in state.nodes() {
         found.extend(check_outage(state, node));
-        found.extend(check_disk(state, node));
+        found.extend(check_disk(state, node, now));
         found.extend(check_drain(state, node, others, now));
     }
     found
@@ -82,20 +83,46 @@ fn check_outage(state: &State, node: &Node) -> Option<Symptom> {
     )
 }
 
-/// Reports a disk that is filling as a warning, and a full disk as critical.
-fn check_disk(state: &State, node: &Node) -> Option<Symptom> {
+/// Reports a disk that is filling as a warning, and a full or failed disk as critical.
+fn check_disk(state: &State, node: &Node, now: Timestamp) -> Option<Symptom> {
     let filling = state.monitoring().filling_disks.get(&node.id);
     let why_full = node.reason.as_ref().filter(|_| node.is_ready_without_space());
 
     let cause = why_full.or(filling.map(|(_, cause)| cause))?;
-    let since = filling.map_or(node.condition_since, |(since, _)| *since);
+    // The row of a node does not say when its reason has changed.
+    let since = filling.map_or(now, |(since, _)| *since);
+    let filling_disk = NodeDisk::from_filling_report(cause);
+    let fault = filling_disk.map(|disk| DiskFault { disk, kind: DiskFaultKind::Full });
+    let fault = fault.or_else(|| node.disk_fault());
 
     let name = &node.name;
-    let prune = OperatorAction::PruneImages { node: name.clone() };
+    let first_remedy = if fault.is_none_or(DiskFault::may_yield_to_pruning) {
+        let prune = OperatorAction::PruneImages { node: name.clone() };
+        Remedy::new(prune, "removes the images that nothing needs")
+    } else {
+        let inspect = OperatorAction::InspectNode { node: name.clone() };
+        Remedy::new(inspect, "shows the address of the host")
+    };
+
+    let subject = ProblemSubject::Disk(name.clone());
+    let describe = |title| {
+        Symptom::new(ProblemKind::DiskFilling, subject, title, since)
+            .with_advice(cause, first_remedy)
+            .critical_if(why_full.is_some())
+    };
+    if fault.is_some_and(|fault| fault.kind == DiskFaultKind::Failed) {
+        return Some(describe(format!("A disk of {name} has failed")));
+    }
+    let symptom = describe(format!("{name} is running out of disk space"));
+    Some(symptom.with_remedies(list_ways_to_free_data(state, node)))
+}
+
+fn list_ways_to_free_data(state: &State, node: &Node) -> Vec<Remedy> {
     let mut remedies = Vec::new();
-    if state.copies().any(|copy| copy.node == *name) {
+    if state.copies().any(|copy| copy.node == node.name) {
         remedies.push(Remedy::new(OperatorAction::ListCopies, "lists the copies that take space"));
     }
+
     let volumes: Vec<_> =
         state.local_volumes_on(node.id).map(|own| state.volume_ref(own)).collect();
     if let Some(main) = state.choose_main_volume(&volumes) {
@@ -103,14 +130,7 @@ fn check_disk(state: &State, node: &Node) -> Option<Symptom> {
             "stops its services briefly, and frees the space once the previous copy is removed";
         remedies.push(Remedy::new(OperatorAction::Move { volume: main.volume_id() }, effect));
     }
-
-    let subject = ProblemSubject::Disk(name.clone());
-    let title = format!("{name} is running out of disk space");
-    let symptom = Symptom::new(ProblemKind::DiskFilling, subject, title, since)
-        .with_advice(cause, Remedy::new(prune, "removes the images that nothing needs"))
-        .with_remedies(remedies)
-        .critical_if(why_full.is_some());
-    Some(symptom)
+    remedies
 }
 
 fn check_drain(state: &State, node: &Node, others: &[Symptom], now: Timestamp) -> Option<Symptom> {
