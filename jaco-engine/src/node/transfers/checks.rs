@@ -138,6 +138,15 @@ impl NodeTransfers {
         Ok(())
     }
 
+    /// Checks that the disk of the volumes accepts writes. An installation cannot be taken back, and
+    /// its services would wait for that disk.
+    pub(super) async fn check_disk(&self) -> Result<(), TransferError> {
+        let store = self.open_store().await?;
+        let mut worker = FileWorker::start(&self.api.node).await?;
+        worker.is_urgent = true;
+        worker.run(move |()| Ok(jaco_volumes::probe_disk(&store)?)).await
+    }
+
     async fn check_space(
         &self,
         planned: &VolumeTransfer,

@@ -169,6 +169,10 @@ impl TransferDriver {
                 node.check_local_copy(transfer).await?;
                 TransferEvent::Begin
             }
+            TransferStep::CheckDisk => {
+                node.check_disk().await?;
+                TransferEvent::Stop
+            }
             TransferStep::Send(plan) => node.send(transfer, &plan, phase).await?,
             TransferStep::SendFinal => node.send_final(transfer, phase).await?,
             TransferStep::Extract(plan) => node.extract(transfer, &plan).await?,

@@ -98,12 +98,7 @@ impl NodeTransfers {
     /// Checks that an existing copy can be installed.
     pub(super) async fn check_copy(&self, transfer: &VolumeTransfer) -> Result<(), TransferError> {
         self.check_as_target(transfer).await?;
-
-        // An installation cannot be taken back, and its services would wait for this disk.
-        let store = self.open_store().await?;
-        let mut worker = FileWorker::start(&self.api.node).await?;
-        worker.is_urgent = true;
-        worker.run(move |()| Ok(jaco_volumes::probe_disk(&store)?)).await?;
+        self.check_disk().await?;
 
         if transfer.is_disposal() {
             return Ok(());

@@ -122,6 +122,8 @@ pub(super) enum TransferStep {
     CheckCopy,
     /// Check that a new copy fits on this node, and report `Begin`.
     CheckSpace,
+    /// Check that this node's disk accepts an installation, and report `Stop`.
+    CheckDisk,
     /// Fill the copy on the target, and report `Copied`.
     Send(SendPlan),
     /// Fill a standing copy whose writers have stopped, and report `Copied`.
@@ -216,7 +218,7 @@ pub(super) fn next(
 
         TransferPhase::Archiving if role.is_target() => archive(operation),
         TransferPhase::Ready if role.is_target() => {
-            wait_for_obstacle(facts, TransferStep::Report(TransferEvent::Stop))
+            wait_for_obstacle(facts, TransferStep::CheckDisk)
         }
         TransferPhase::Archiving | TransferPhase::Ready => {
             watch_peer(transfer, operation, role, facts)
