@@ -335,6 +335,37 @@ pub fn find_takeover_obstacle(
     }
 }
 
+/// Returns the reason why a failover that is due, or soon will be, does not happen.
+pub(crate) fn find_failover_blocker(
+    state: &State,
+    copy: &VolumeCopy,
+    now: Timestamp,
+) -> Option<String> {
+    let source = state.find_copy_source(copy)?;
+    find_automatic_policy(state, copy, source, now)?;
+    if let Err(refusal) = plan_failover(state, copy, "", now) {
+        return Some(refusal);
+    }
+
+    // The state does not show everything that the target finds wrong. A repeated attempt changes
+    // nothing until it has passed its checks.
+    let attempts = state.transfers().filter(|transfer| {
+        transfer.kind == TransferKind::Failover
+            && transfer.copy == copy.id
+            && transfer.phase != TransferPhase::Queued
+    });
+    let last = attempts.max_by_key(|attempt| attempt.changed_at)?;
+
+    // An attempt of an earlier outage says nothing about this one.
+    let is_current =
+        last.changed_at >= source.condition_since && Some(last.changed_at) >= copy.taken_at;
+    if last.phase != TransferPhase::Failed || !is_current {
+        return None;
+    }
+    let reason = last.reason.as_ref()?;
+    Some(format!("the last attempt has failed: {reason}"))
+}
+
 /// Returns the failover that the node of a copy must start now.
 pub fn plan_automatic_failover(
     state: &State,

@@ -11,7 +11,8 @@ use jaco_model::model::{
 use crate::{
     scheduler::disposable::leaves_without_data,
     scheduler::failover::{
-        find_automatic_policy, find_missing, measure_loss, plan_failover, refuse_older_data,
+        find_automatic_policy, find_failover_blocker, find_missing, measure_loss, plan_failover,
+        refuse_older_data,
     },
     state::{State, StorageCondition},
 };
@@ -112,7 +113,8 @@ pub(super) fn find_failover_obstacle(
         let taken_at = copy.taken_at.unwrap_or_default();
         format!("its copy is from {taken_at}, which is older than its `max_loss` of {max_loss}")
     });
-    plan_failover(state, copy, "", now).err().or(too_old)
+    let refusal = plan_failover(state, copy, "", now).err();
+    refusal.or(too_old).or_else(|| find_failover_blocker(state, copy, now))
 }
 
 /// Returns the period of writes that a standing copy may lack, while its services can still write.
@@ -175,15 +177,25 @@ fn advise_recovery(state: &State, replica: &Replica, node: &Node) -> Option<Reco
     }
 
     // A standing copy is usually newer than a backup.
-    let mut copies = state.standing_copies_of(replica);
-    if let Some(copy) =
-        copies.find(|copy| plan_failover(state, copy, "", node.condition_since).is_ok())
-    {
+    let now = node.condition_since;
+    let find_blocker = |copy| find_failover_blocker(state, copy, now);
+    let is_usable =
+        |copy| plan_failover(state, copy, "", now).is_ok() && find_blocker(copy).is_none();
+    if let Some(copy) = state.standing_copies_of(replica).find(|copy| is_usable(copy)) {
         return advise_failover(state, copy, node);
     }
-    if !is_down {
-        return None;
-    }
+
+    let fallback = if is_down { advise_without_failover(state, replica) } else { None };
+    let complete = state.standing_copies_of(replica).filter(|copy| copy.taken_at.is_some());
+    let Some(blocker) = complete.filter_map(find_blocker).next() else { return fallback };
+
+    let RecoveryAdvice { outlook, remedy } = fallback.unwrap_or_default();
+    let rest = outlook.map(|outlook| format!("; {outlook}")).unwrap_or_default();
+    Some(RecoveryAdvice { outlook: Some(format!("it cannot fail over: {blocker}{rest}")), remedy })
+}
+
+/// Advises a part of a copy, or a backup, for a replica whose node is down.
+fn advise_without_failover(state: &State, replica: &Replica) -> Option<RecoveryAdvice> {
     let mut copies = state.standing_copies_of(replica);
     if let Some(remedy) = copies.find_map(|copy| advise_partial_promotion(state, replica, copy)) {
         return Some(RecoveryAdvice { outlook: None, remedy: Some(remedy) });
@@ -240,16 +252,18 @@ pub(super) fn describe_missing_data(state: &State, replica: &Replica) -> Option<
     let node = &source.name;
 
     let policy = find_automatic_policy(state, copy, source, copy.attempted_at);
-    let outlook = match (plan_failover(state, copy, "", copy.attempted_at), policy) {
-        (Ok(_), Some(FailoverPolicy { after, .. })) => {
+    let refusal = plan_failover(state, copy, "", copy.attempted_at).err();
+    let obstacle = refusal.or_else(|| find_failover_blocker(state, copy, copy.attempted_at));
+    let outlook = match (obstacle, policy) {
+        (None, Some(FailoverPolicy { after, .. })) => {
             format!("it fails over to {} after {after}", copy.node)
         }
-        (Ok(_), None) => {
+        (None, None) => {
             let reason =
                 refuse_older_data(state, copy, source, copy.attempted_at).unwrap_or_default();
             format!("it does not fail over, because {reason}")
         }
-        (Err(reason), _) => format!("it cannot fail over: {reason}"),
+        (Some(reason), _) => format!("it cannot fail over: {reason}"),
     };
     let volume = missing.volume_id();
     let promote = OperatorAction::Promote { volume: volume.clone() };

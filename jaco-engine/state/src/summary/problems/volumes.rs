@@ -9,7 +9,7 @@ use jaco_model::model::{
 
 use super::{Symptom, nodes::identify_outage, successors::check_successors};
 use crate::{
-    scheduler::backups::has_better_place,
+    scheduler::{backups::has_better_place, failover::find_failover_blocker},
     state::{State, VolumeRecord},
     summary::protection::{find_failover_obstacle, find_newest_copy, measure_lag},
 };
@@ -41,7 +41,10 @@ pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
         // There are two while the copy changes its node.
         let copy = list_standing_copies(state, &volume).min_by_key(|copy| copy.error.is_none());
 
-        let symptom = check_backup(state, &volume, now)
+        let blocked = check_blocked_failover(state, &volume, now);
+        let is_blocked = blocked.is_some();
+        let symptom = blocked
+            .or_else(|| check_backup(state, &volume, now))
             .or_else(|| check_standby(state, &volume, copy, now))
             .or_else(|| check_copy(&volume, copy?))
             .or_else(|| check_place(state, record, now))
@@ -53,7 +56,8 @@ pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
             continue;
         }
 
-        let own_node = state.node(record.volume.node);
+        // Under the outage of the volume's node, nobody would see why that outage lasts.
+        let own_node = if is_blocked { None } else { state.node(record.volume.node) };
         let copy_node = copy.and_then(|copy| state.node_named(&copy.node));
         let outage = own_node.into_iter().chain(copy_node).find_map(|node| identify_outage(node));
 
@@ -94,6 +98,18 @@ pub(super) fn check_drills(state: &State) -> impl Iterator<Item = Symptom> {
 fn describe_volume(volume: &VolumeRef, title: String, since: Timestamp) -> Symptom {
     let subject = ProblemSubject::Volume(volume.volume_id());
     Symptom::new(ProblemKind::Backup, subject, title, since).affecting([&volume.deployment])
+}
+
+/// Reports why the services of a volume that is out of reach do not fail over.
+fn check_blocked_failover(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Symptom> {
+    let blocker = find_failover_blocker(state, find_newest_copy(state, volume)?, now)?;
+    Some(describe_failover_obstacle(volume, &blocker, now))
+}
+
+/// The state does not say when an obstacle has appeared, so that is left to the problem's record.
+fn describe_failover_obstacle(volume: &VolumeRef, obstacle: &str, now: Timestamp) -> Symptom {
+    let title = format!("{} cannot fail over", volume.id);
+    describe_volume(volume, title, now).with_advice(obstacle, OperatorAction::ListCopies)
 }
 
 fn check_backup(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Symptom> {
@@ -182,9 +198,8 @@ fn check_copy(volume: &VolumeRef, copy: &VolumeCopy) -> Option<Symptom> {
         _ => return None,
     };
     let title = format!("The copy of {} {verdict}", volume.id);
-    let since = copy.taken_at.unwrap_or(copy.attempted_at);
 
-    let symptom = describe_volume(volume, title, since).with_grace(grace);
+    let symptom = describe_volume(volume, title, copy.attempted_at).with_grace(grace);
     Some(symptom.with_advice(cause, OperatorAction::ListCopies))
 }
 
@@ -204,10 +219,8 @@ fn check_standby(
 fn check_lag(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Symptom> {
     let copy = find_newest_copy(state, volume)?;
     let taken_at = copy.taken_at?;
-    let command = OperatorAction::ListCopies;
     if let Some(obstacle) = find_failover_obstacle(state, volume, Some(copy), now) {
-        let title = format!("{} cannot fail over", volume.id);
-        return Some(describe_volume(volume, title, taken_at).with_advice(obstacle, command));
+        return Some(describe_failover_obstacle(volume, &obstacle, now));
     }
 
     let interval = state.own_policy(&volume.deployment, &volume.name).interval?.to_std();
@@ -216,7 +229,7 @@ fn check_lag(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Sympto
     }
     let title = format!("The copy of {} is overdue", volume.id);
     let symptom = describe_volume(volume, title, taken_at.after(interval));
-    Some(symptom.with_advice(format!("it is from {taken_at}"), command))
+    Some(symptom.with_advice(format!("it is from {taken_at}"), OperatorAction::ListCopies))
 }
 
 /// Reports each failover until an operator has removed its diverged copy, or for a day if it has none.
