@@ -3,7 +3,7 @@
 
 use jaco_api::{
     error::{ApiError, ErrorCode, ErrorSubcode},
-    model::{TransferKind, VolumeCopy, VolumeRef, VolumeTransfer},
+    model::{NodeName, TransferKind, VolumeCopy, VolumeRef, VolumeTransfer},
 };
 
 use super::{
@@ -79,7 +79,7 @@ impl<'a> TransferPlanner<'a> {
                 format!("try again when {} is back", copy.node)
             } else {
                 let removal = replaced.and_then(|record| self.suggest_removal(copy, record));
-                removal.unwrap_or_else(|| suggest_clone(copy, named))
+                removal.unwrap_or_else(|| self.suggest_reading(copy, named, &from))
             };
             return Err(refuse(ErrorSubcode::TargetUnsuitable, message, hint));
         }
@@ -91,6 +91,19 @@ impl<'a> TransferPlanner<'a> {
         transfer.consistency = copy.consistency;
         transfer.services = group.service_ids();
         Ok(transfer)
+    }
+
+    /// Suggests a way to the data of a copy that cannot become the volume on `own`.
+    fn suggest_reading(&self, copy: &VolumeCopy, volume: &VolumeRef, own: &NodeName) -> String {
+        // A clone fills a volume where it is.
+        let node = self.state.node_named(own);
+        if node.is_some_and(|node| node.condition.holds_replicas() && node.reason.is_none()) {
+            return suggest_clone(copy, volume);
+        }
+        format!(
+            "`jaco volume export {} --copy {} --output data.tar` writes the data to a file",
+            volume.id, copy.id
+        )
     }
 
     /// Returns the row of a volume, unless it only holds the place of lost data.
