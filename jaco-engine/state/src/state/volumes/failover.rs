@@ -7,7 +7,7 @@ use jaco_model::model::{
     VolumeCopy, VolumeRef, VolumeTransfer, WriterStatus,
 };
 
-use crate::state::State;
+use crate::state::{State, VolumeRecord};
 
 impl State {
     /// Returns the conditions under which services start on a copy by themselves, if they ever do.
@@ -122,7 +122,20 @@ impl State {
         let Some(source) = self.node_named(&failover.from) else { return false };
         let volumes = failover.volumes.iter().filter(|own| !failover.emptied.contains(own));
         let mut records = volumes.filter_map(|own| self.volume_record(&own.name, source.id));
+        let is_left = |record: &VolumeRecord| {
+            record.spare && record.has_data() && !record.may_retire() && !record.volume.removing
+        };
+        if !records.any(|record| is_left(record)) {
+            return false;
+        }
 
-        records.any(|record| record.spare && record.has_data() && !record.volume.removing)
+        // If the volumes have come back to that node since, the spare is of a later time.
+        !self.transfers().any(|later| {
+            (later.kind == TransferKind::Move || later.kind.is_recovery())
+                && later.to == failover.from
+                && later.started_at > failover.started_at
+                && later.has_succeeded()
+                && later.overlaps(failover)
+        })
     }
 }

@@ -9,9 +9,10 @@ use std::{
 
 use futures::TryStreamExt as _;
 use jaco_api::model::{
-    NotificationChannel, NotificationKind, ProblemKind, QueuedMessage, TransferKind,
+    CopyRole, NodeName, NotificationChannel, NotificationKind, ProblemKind, QueuedMessage,
+    TransferKind,
 };
-use jaco_client::{AuditQuery, PromoteOptions, StatusQuery};
+use jaco_client::{AuditQuery, ForgetVolumeOptions, MoveOptions, PromoteOptions, StatusQuery};
 use jaco_engine::{clock::Clock as _, testing::cluster::host_name};
 use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
 use jaco_sim::{
@@ -184,4 +185,54 @@ async fn late_writes_to_a_volume_that_stays_in_place_are_reported() {
     shop.skip(Duration::from_hours(25)).await;
     let titles = shop.list_problem_titles().await;
     assert!(!titles.iter().any(|title| title.contains("has failed over")), "{titles:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_failover_from_a_node_does_not_bring_back_the_report_of_the_first() {
+    for is_external in [false, true] {
+        let mut shop = Shop::start().await;
+        let mut compose = database(&["data"]);
+        if is_external {
+            compose["volumes"]["data"] = json!({"external": true, "name": "existing"});
+            let request = VolumeRequest { name: "existing".to_owned(), ..VolumeRequest::default() };
+            shop.site.cluster.host(0).engine().create_volume(&request).await.unwrap();
+        }
+        shop.apply(&compose, &failing_over()).await;
+        let node = shop.node_of("shop/data");
+
+        shop.fail_over_from(&node).await;
+        shop.remove_old_data(&node).await;
+        let back = MoveOptions::new().with_target_node(node.clone());
+        shop.finish(shop.volume("shop/data").start_move(&back).await).await;
+        shop.fail_over_from(&node).await;
+
+        let mut titles = shop.list_problem_titles().await;
+        titles.retain(|title| title.contains("has failed over"));
+        assert_eq!(titles, [format!("shop/data has failed over from {node}")], "{is_external}");
+    }
+}
+
+impl Shop {
+    async fn fail_over_from(&mut self, node: &NodeName) {
+        self.write_and_copy("shop/data", &self.site.now().to_string()).await;
+        self.lose(node).await;
+        self.wait_until_all_run_without(node).await;
+    }
+
+    /// Lets the source of a failover return, and removes the diverged copy or the spare there.
+    async fn remove_old_data(&mut self, node: &NodeName) {
+        let at = self.site.find_host(node);
+        self.site.switch_on(at).await;
+        self.wait_until("the return", |state| state.transfers().all(|own| own.has_ended())).await;
+
+        let state = self.site.state();
+        if let Some(diverged) = state.copies().find(|copy| copy.role == CopyRole::Diverged) {
+            self.client().remove_copy(diverged.copy_id()).await.unwrap();
+        } else {
+            self.site.cluster.host(at).engine().remove_volume("existing").await.unwrap();
+            let spare = ForgetVolumeOptions::new().with_node(node.clone());
+            self.volume("shop/data").forget(&spare).await.unwrap();
+        }
+        self.settle().await;
+    }
 }
