@@ -5,6 +5,7 @@
 //! watchdog does leave a second writer, and the report must then cover its writes too.
 
 pub(crate) mod database;
+mod failed_disks;
 mod incident;
 
 use std::{fmt, time::Duration};
@@ -52,15 +53,13 @@ pub fn run(options: Options) -> Report {
             run.remove_watchdog();
         }
 
-        let mut violation = None;
-        for _ in 0..INCIDENTS {
-            let incident = Incident::draw(&mut run.rng);
-            let time = (after + TAKEOVER_TIME).mul_f64(run.rng.random_range(0.02..1.2));
-            if let Err(broken) = Box::pin(run.check(incident, time)).await {
-                run.note(format_args!("BROKEN {}: {}", broken.invariant, broken.what));
-                violation = Some(broken);
-                break;
-            }
+        let mut result = Box::pin(run.check_incidents()).await;
+        if result.is_ok() && options.seed % 4 == 1 {
+            result = Box::pin(run.check_failed_disks()).await;
+        }
+        let violation = result.err();
+        if let Some(broken) = &violation {
+            run.note(format_args!("BROKEN {}: {}", broken.invariant, broken.what));
         }
 
         Report {
@@ -126,6 +125,15 @@ impl FailoverRun {
     pub fn remove_watchdog(&mut self) {
         self.note(format_args!("the hosts have no watchdog"));
         self.has_watchdog = false;
+    }
+
+    async fn check_incidents(&mut self) -> Checked {
+        for _ in 0..INCIDENTS {
+            let incident = Incident::draw(&mut self.rng);
+            let time = (self.after + TAKEOVER_TIME).mul_f64(self.rng.random_range(0.02..1.2));
+            Box::pin(self.check(incident, time)).await?;
+        }
+        Ok(())
     }
 
     /// Lets an incident last for some time, and checks its consequences.

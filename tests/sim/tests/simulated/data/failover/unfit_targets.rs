@@ -1,9 +1,14 @@
 //! Tests failovers whose target cannot take the data.
 
-use jaco_api::model::{ClusterProblem, NodeName, TransferKind, TransferPhase};
-use jaco_client::PromoteOptions;
+use std::fs;
+
+use jaco_api::model::{
+    ClusterProblem, DiskFault, DiskFaultKind, NodeDisk, NodeName, TransferKind, TransferPhase,
+};
+use jaco_client::{PromoteOptions, RestoreOptions, StatusQuery};
 use jaco_runtime::{
-    container::DiskSpace,
+    ContainerRuntime as _,
+    container::{DiskSpace, VolumeRequest},
     testing::{FakeRuntime, Op},
 };
 use tokio::time::sleep;
@@ -32,6 +37,20 @@ impl Shop {
             state.node_named(node).unwrap().is_ready_without_space() == (percentage < 5)
         })
         .await;
+    }
+
+    /// Gives a disk of a node a fault, and waits until that is known.
+    async fn break_disk(&self, node: &NodeName, disk: NodeDisk, kind: DiskFaultKind) {
+        let fault = Some(DiskFault { disk, kind });
+        self.engine_of(node).set_disk_fault(fault);
+        self.wait_until("the report of the disk", |state| {
+            state.node_named(node).unwrap().disk_fault() == fault
+        })
+        .await;
+    }
+
+    async fn describe_status(&self) -> String {
+        format!("{:?}", self.client().status(&StatusQuery::default()).await.unwrap())
     }
 
     async fn find_problem(&self, title: &str) -> ClusterProblem {
@@ -119,4 +138,95 @@ async fn a_failover_that_is_stuck_is_an_effect_of_the_problem_of_its_target() {
             assert!(problem.effect_ids.contains("service/shop/db"), "{problem:#?}");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fault_of_a_disk_has_its_own_age_and_a_remedy_that_can_help() {
+    use {DiskFaultKind::*, NodeDisk::*};
+    let cases = [
+        (Images, OutOfInodes, "jaco image prune"),
+        (Volumes, OutOfInodes, "jaco node inspect"),
+        (Images, Failed, "jaco node inspect"),
+    ];
+
+    for (disk, kind, command) in cases {
+        let (shop, target) = Shop::with_standby().await;
+        sleep(seconds(120)).await;
+        let before = shop.site.now();
+        shop.break_disk(&target, disk, kind).await;
+        sleep(seconds(20)).await;
+
+        let title = match kind {
+            Failed => format!("A disk of {target} has failed"),
+            _ => format!("{target} is running out of disk space"),
+        };
+        let problem = shop.find_problem(&title).await;
+        assert!(problem.is_critical && problem.command.starts_with(command), "{problem:#?}");
+        assert!(problem.since >= before, "{problem:#?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standing_copy_leaves_a_disk_that_has_failed() {
+    let (mut shop, target) = Shop::with_standby().await;
+    let source = shop.node_of("shop/data");
+    shop.break_disk(&target, NodeDisk::Volumes, DiskFaultKind::Failed).await;
+    shop.write_and_copy("shop/data", "newer").await;
+
+    shop.lose(&source).await;
+
+    shop.wait_until_all_run_without(&source).await;
+    assert_ne!(shop.node_of("shop/data"), target);
+    assert_eq!(shop.read("shop/data"), "newer");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_outage_of_a_node_does_not_hide_why_there_is_no_failover() {
+    let (mut shop, target) = Shop::with_standby().await;
+    let copy = shop.find_copy_with("copied").await.copy_id();
+    shop.lose(&shop.node_of("shop/data")).await;
+    shop.leave_free(&target, 0).await;
+    sleep(seconds(60)).await;
+
+    let cause =
+        format!("{target}: less than 5% of the container engine's disk for volumes is free");
+    assert_eq!(shop.find_problem("shop/data cannot fail over").await.cause, cause);
+    let status = shop.describe_status().await;
+    assert!(status.contains("it cannot fail over: "), "{status}");
+
+    // A clone would need the node that is down.
+    let restore = RestoreOptions::new().with_copy(copy);
+    let refusal = shop.volume("shop/data").start_restore(&restore).await.unwrap_err();
+    assert!(refusal.hint().unwrap().contains("jaco volume export"), "{refusal:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_that_its_target_refuses_is_reported_until_an_attempt_succeeds() {
+    let (mut shop, target) = Shop::with_standby().await;
+    let source = shop.node_of("shop/data");
+    shop.lose(&source).await;
+
+    // Only the target knows of this obstacle.
+    let name = "jaco_shop_data".to_owned();
+    let request = VolumeRequest { name: name.clone(), ..VolumeRequest::default() };
+    shop.engine_of(&target).create_volume(&request).await.unwrap();
+    let directory = shop.site.locate_host(shop.site.find_host(&target)).join(&name);
+    fs::write(directory.join("foreign"), "").unwrap();
+
+    sleep(seconds(30)).await;
+    for _ in 0..20 {
+        let problem = shop.find_problem("shop/data cannot fail over").await;
+        assert!(problem.cause.contains("with other data"), "{problem:#?}");
+        let status = shop.describe_status().await;
+        assert!(
+            status.contains("with other data") && !status.contains("it fails over"),
+            "{status}"
+        );
+        sleep(seconds(7)).await;
+    }
+
+    shop.engine_of(&target).remove_volume(&name).await.unwrap();
+    shop.wait_until_all_run_without(&source).await;
+    let titles = shop.list_problem_titles().await;
+    assert!(titles.iter().all(|title| !title.contains("cannot fail over")), "{titles:?}");
 }
