@@ -57,8 +57,12 @@ impl VolumeRemoval {
             let node = state.node_name(volume.node);
             let location = volume_location(name);
             let command = if is_host_path(name) { "rm -r" } else { "docker volume rm" };
-            return Err(Rejection::conflict(format!("JACO has not created volume {id}"))
-                .hint(format!("`{command} {location}` on {node} removes it")));
+            return Err(Rejection::conflict(format!("JACO has not created volume {id}")).hint(
+                format!(
+                    "`{command} {location}` on {node} removes it, and \
+                     `jaco volume forget {id} --node {node}` its record"
+                ),
+            ));
         }
         let users = || state.deployments().filter(|_| state.has_volume_on(name, volume.node));
         for deployment in users() {
