@@ -9,7 +9,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_api::model::{COPIES_VOLUME_PREFIX, Feature, VolumeRef, transferred_volume_name};
+use jaco_api::model::{
+    COPIES_VOLUME_PREFIX, DiskFaultKind, Feature, VolumeRef, transferred_volume_name,
+};
 use jaco_runtime::container::{Capability, EngineVolume, VolumeRequest};
 use jaco_volumes::{Mirror, Roots};
 
@@ -111,11 +113,20 @@ impl NodeTransfers {
         let is_supported = self.state().supports(Feature::DataLineage);
         let bound = volume.find_bound_directory().filter(|_| is_supported);
         volume.path.or(bound).ok_or_else(|| {
+            let cause = self.explain_unreachable_volume();
             TransferError::fail(format!(
-                "{node} cannot reach the files of the volume {location}: only local volumes \
-                 that are directories can be transferred"
+                "{node} cannot reach the files of the volume {location}: {cause}"
             ))
         })
+    }
+
+    /// Says why a volume has no directory. On a file system that has been shut down, none has one.
+    fn explain_unreachable_volume(&self) -> String {
+        let fault = self.state().node(self.membership.id).and_then(|node| node.disk_fault());
+        match fault {
+            Some(fault) if fault.kind == DiskFaultKind::Failed => fault.to_string(),
+            _ => "only local volumes that are directories can be transferred".to_owned(),
+        }
     }
 
     /// Returns the directory of the host to which an engine volume is bound.
