@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jaco_model::model::{
     DiskFault, DiskFaultKind, Node, NodeCondition, NodeDisk, OperatorAction, ProblemKind,
-    ProblemSubject, Remedy, Timestamp,
+    ProblemSubject, Remedy, Timestamp, VolumeCopy,
 };
 
 use super::Symptom;
@@ -111,10 +111,25 @@ fn check_disk(state: &State, node: &Node, now: Timestamp) -> Option<Symptom> {
             .critical_if(why_full.is_some())
     };
     if fault.is_some_and(|fault| fault.kind == DiskFaultKind::Failed) {
-        return Some(describe(format!("A disk of {name} has failed")));
+        let symptom = describe(format!("A disk of {name} has failed"));
+        return Some(symptom.with_remedies(list_ways_to_leave(state, node)));
     }
     let symptom = describe(format!("{name} is running out of disk space"));
     Some(symptom.with_remedies(list_ways_to_free_data(state, node)))
+}
+
+/// Lists the standing copies on which a node's services could start. A move must write to its disk.
+fn list_ways_to_leave(state: &State, node: &Node) -> Vec<Remedy> {
+    let advise = |copy: &VolumeCopy| {
+        let volume = state.choose_main_volume(&copy.volumes)?.volume_id();
+        let time = copy.taken_at?;
+        let effect =
+            format!("starts its services on {}, and loses the writes since {time}", copy.node);
+        Some(Remedy::new(OperatorAction::RestoreCopy { volume, copy: copy.copy_id() }, effect))
+    };
+
+    let elsewhere = state.standing_copies_from(node.id).filter(|copy| copy.node != node.name);
+    elsewhere.filter_map(advise).collect()
 }
 
 fn list_ways_to_free_data(state: &State, node: &Node) -> Vec<Remedy> {
@@ -126,8 +141,8 @@ fn list_ways_to_free_data(state: &State, node: &Node) -> Vec<Remedy> {
     let volumes: Vec<_> =
         state.local_volumes_on(node.id).map(|own| state.volume_ref(own)).collect();
     if let Some(main) = state.choose_main_volume(&volumes) {
-        let effect =
-            "stops its services briefly, and frees the space once the previous copy is removed";
+        let effect = "needs a little free space, stops its services briefly, and frees more once \
+                      the previous copy is removed";
         remedies.push(Remedy::new(OperatorAction::Move { volume: main.volume_id() }, effect));
     }
     remedies

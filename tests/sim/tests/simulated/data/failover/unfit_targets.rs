@@ -230,3 +230,19 @@ async fn a_failover_that_its_target_refuses_is_reported_until_an_attempt_succeed
     let titles = shop.list_problem_titles().await;
     assert!(titles.iter().all(|title| !title.contains("cannot fail over")), "{titles:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_disk_of_the_data_has_the_standing_copy_as_its_remedy() {
+    let (shop, target) = Shop::with_standby().await;
+    let source = shop.node_of("shop/data");
+    let copy = shop.find_copy_with("copied").await.copy_id();
+    shop.break_disk(&source, NodeDisk::Volumes, DiskFaultKind::Failed).await;
+
+    let problem = shop.find_problem(&format!("A disk of {source} has failed")).await;
+    let command = format!("jaco volume restore shop/data --copy {copy}");
+    assert!(problem.remedies.iter().any(|own| own.command.starts_with(&command)), "{problem:#?}");
+
+    let restore = RestoreOptions::new().with_copy(copy);
+    shop.finish(shop.volume("shop/data").start_restore(&restore).await).await;
+    assert_eq!((shop.node_of("shop/data"), shop.read("shop/data")), (target, "copied".to_owned()));
+}
