@@ -103,7 +103,7 @@ impl DiskFault {
     /// Returns whether the removal of unused images may end it.
     #[must_use]
     pub fn may_yield_to_pruning(self) -> bool {
-        // A node names the disk of the volumes only if that of the images has no fault.
+        // A node names the volume disk only if the image disk has no fault.
         self.disk != NodeDisk::Volumes && self.kind != DiskFaultKind::Failed
     }
 }

@@ -81,14 +81,14 @@ pub(crate) async fn watch_engine_disks(
 }
 
 fn publish(fault: &watch::Sender<Option<DiskFault>>, found: Option<DiskFault>) {
-    let former = *fault.borrow();
+    let previous = *fault.borrow();
     if !fault.send_if_modified(|known| replace_if_different(known, found)) {
         return;
     }
 
     if let Some(found) = found {
         tracing::warn!("{found}");
-    } else if let Some(former) = former {
-        tracing::info!("{} is usable again", former.disk);
+    } else if let Some(previous) = previous {
+        tracing::info!("{} is usable again", previous.disk);
     }
 }
