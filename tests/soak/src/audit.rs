@@ -188,8 +188,9 @@ impl<'a> Auditor<'a> {
             self.report.note(&format!("  planted: the copy {id} is deleted"));
             for node in &self.site.nodes {
                 let engine = "$(docker info --format '{{.DockerRootDir}}')";
-                node.machine
-                    .run_script(&format!("rm -rf {engine}/volumes/jaco-copies_*/*/{id}"))?;
+                // The node's sweep writes to the directory above, where `rm` would race with it.
+                let data = format!("{engine}/volumes/jaco-copies_*/*/{id}/data");
+                node.machine.run_script(&format!("rm -rf {data}"))?;
             }
         }
         Ok(())
