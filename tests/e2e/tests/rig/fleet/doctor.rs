@@ -77,6 +77,11 @@ fn names(fleet: &Fleet, what: &str, (check, subject): (&str, &str), again: impl 
 }
 
 pub(crate) fn the_doctor_names_what_is_broken_and_repairs_it(fleet: &mut Fleet) -> Outcome {
+    // Without a default bridge, a recent Docker leaves this off until it has a network.
+    for host in fleet.cluster().rig().hosts() {
+        host.command("sh").args(["-c", "echo 1 >/proc/sys/net/ipv4/ip_forward"]).text()?;
+    }
+
     let unrepaired = NodeOptions { config: "repair: 'off'\n".to_owned(), ..Default::default() };
     fleet.cluster_mut().prepare(&unrepaired)?;
     fleet.cluster_mut().start()?;
