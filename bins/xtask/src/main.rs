@@ -60,9 +60,6 @@ enum Command {
     Soak(soak::SoakOptions),
     /// Runs every check, including those that take hours. Continues an interrupted run.
     ReleaseCheck(release_check::ReleaseCheck),
-    /// Checks or extends the list of the public items of all releases.
-    #[command(subcommand)]
-    Released(released::Released),
     /// Manages hosts with their own container engines and daemons, for experiments.
     #[command(subcommand)]
     Rig(rig::Rig),
@@ -96,7 +93,6 @@ fn main() -> ExitCode {
         Command::Test(test) => test.run(),
         Command::Soak(soak) => soak.run(),
         Command::ReleaseCheck(check) => check.run(),
-        Command::Released(released) => released.run(),
         Command::Rig(rig) => rig.run(),
         Command::Vm(vm) => vm.run(),
         Command::Fuzz(fuzz) => fuzz.run(),

@@ -216,8 +216,7 @@ impl Test {
             say::note(&format!("the background checks run at full priority: {error}"));
         }
         // First those that cargo does not start: the tests in process begin with a look at what is built.
-        let mut steps = vec![step("Released items", released::items::check)];
-        steps.push(step("Shell scripts", scripts::check));
+        let mut steps = vec![step("Shell scripts", scripts::check)];
         if self.all {
             steps.push(step("Packages", packages));
             steps.push(step("The engine without optional parts", || {

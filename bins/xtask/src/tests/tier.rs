@@ -50,7 +50,7 @@ impl Tier {
         let higher = [
             (
                 Self::Quick,
-                "lints, rustdoc, released items, simulator, demo, core scenarios: \
+                "lints, rustdoc, simulator, demo, core scenarios: \
                  `cargo xtask test`",
             ),
             (

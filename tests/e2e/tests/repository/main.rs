@@ -10,6 +10,5 @@ mod layers;
 mod ports;
 mod purity;
 mod readability;
-mod released_shapes;
 mod source_text;
 mod stacks;

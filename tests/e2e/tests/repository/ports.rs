@@ -9,8 +9,6 @@ use crate::source_text::{list_sources, workspace};
 
 /// The folders and files that are not checked.
 const UNCHECKED: &[&str] = &[
-    // These programs never change.
-    "tests/released/programs",
     // It has the examples below.
     "tests/e2e/tests/repository",
     // A published crate cannot depend on one for tests. This fake keeps its listener until the test ends.

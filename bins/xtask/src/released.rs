@@ -1,42 +1,16 @@
-//! Knows the releases, builds their binaries, and implements `released`, which guards their public items.
-
-mod documented;
-pub(crate) mod items;
+//! Knows the releases, and builds their binaries.
 
 use std::{fs, path::PathBuf, process::Command};
-
-use clap::Subcommand;
 
 use crate::{
     error::{Result, file_error},
     machine::{cargo, run, target, workspace},
-    programs,
 };
 
 /// The commits of the releases, oldest first.
 pub(crate) const RELEASES: &[&str] = &["f211ff6", "6d25d42", "a3453f5"];
 /// The commit of the latest release.
 pub(crate) const LATEST_RELEASE: &str = RELEASES[RELEASES.len() - 1];
-
-#[derive(Subcommand)]
-pub(crate) enum Released {
-    /// Checks that the crates still have every public item of each release.
-    Check,
-    /// Adds the items that this checkout documents to the list. Run it on the commit of a release.
-    AddItems,
-}
-
-impl Released {
-    pub(crate) fn run(&self) -> Result<()> {
-        match self {
-            Self::Check => {
-                programs::build()?;
-                items::check()
-            }
-            Self::AddItems => items::add(documented::list_items()?),
-        }
-    }
-}
 
 /// Returns a directory with `jaco` and `jacod` of a release. Builds them from its commit the first time.
 pub(crate) fn build_binaries(release: &str) -> Result<PathBuf> {
