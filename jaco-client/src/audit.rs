@@ -4,7 +4,7 @@ use futures::{
     Stream, StreamExt as _, TryStreamExt as _,
     future::{self, BoxFuture},
 };
-use jaco_api::{
+use jaco_model::{
     model::{AuditClassifier, AuditEvent, AuditKind, AuditRecord, AuditType, Identity, Timestamp},
     pb,
 };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use jaco_api::pb::OUTDATED_HEADER;
+use jaco_model::pb::OUTDATED_HEADER;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status, transport::Channel};
 

@@ -1,7 +1,7 @@
 //! TLS certificates of domains.
 
 use futures::TryStreamExt as _;
-use jaco_api::{
+use jaco_model::{
     model::{CertificateSummary, DeploymentName},
     pb,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
+use jaco_model::{
     model::{ClusterStatus, NodeName},
     pb,
 };

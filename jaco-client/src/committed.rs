@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Deref, time::Duration};
 
-use jaco_api::model::ServiceName;
+use jaco_model::model::ServiceName;
 
 use crate::{Client, Error, Wait};
 

@@ -1,7 +1,7 @@
 //! Files and directories that are sent with a manifest.
 
 use bytes::Bytes;
-use jaco_api::{
+use jaco_model::{
     model::Digest,
     pb::{self, contents_client::ContentsClient},
 };

@@ -4,7 +4,7 @@ use std::io;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
-use jaco_api::{
+use jaco_model::{
     model::{PathInfo, ReplicaId},
     pb::{self, copy_input::Input, exec_client::ExecClient},
 };

@@ -5,10 +5,10 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     convert::InvalidMessage,
     error::ErrorCode,
-    manifest::Diagnostic,
     model::{
         Actor, DeploymentName, DeploymentStatus, Difference, Hazard, ManifestDocument, ServiceName,
         Timestamp,
@@ -141,7 +141,7 @@ impl TryFrom<pb::ApplyResponse> for Applied {
     type Error = InvalidMessage;
     fn try_from(a: pb::ApplyResponse) -> Result<Self, InvalidMessage> {
         Ok(Self {
-            deployment: jaco_api::convert::parse("deployment", &a.deployment)?,
+            deployment: jaco_model::convert::parse("deployment", &a.deployment)?,
             revision: a.revision,
             changed: a.changed,
             differences: a

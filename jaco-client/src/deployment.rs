@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, slice};
 
 use futures::Stream;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         DeploymentName, DeploymentStatus, InvalidName, ReplicaEvent, ReplicaStatus, ServiceName,

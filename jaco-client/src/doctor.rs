@@ -1,7 +1,7 @@
 //! Diagnoses the network of nodes.
 
 use futures::TryStreamExt as _;
-use jaco_api::{
+use jaco_model::{
     model::{DoctorReport, NodeName},
     pb,
 };

@@ -1,6 +1,6 @@
 //! Shows how clients find the cluster.
 
-use jaco_api::{
+use jaco_model::{
     model::EdgeStatus,
     pb::{self, edge_client::EdgeClient},
 };

@@ -2,7 +2,7 @@
 
 use std::{io, path::PathBuf, time::Duration};
 
-use jaco_api::{
+use jaco_model::{
     convert::has_error_code,
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{Hazard, InvalidName, Span, TransferId},

@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, stream, stream::BoxStream};
-use jaco_api::{
+use jaco_model::{
     model::{DeploymentName, ExecCommand, NodeName, ReplicaId, ServiceName, Signal, TerminalSize},
     pb::{self, exec_client::ExecClient, exec_input, exec_output},
 };

@@ -1,6 +1,6 @@
 //! Secrets and configs of the cluster.
 
-use jaco_api::{
+use jaco_model::{
     model::{FileKind, FileName, FileSummary},
     pb,
 };

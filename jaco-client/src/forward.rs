@@ -1,7 +1,7 @@
 //! Connects to ports of containers.
 
 use bytes::BytesMut;
-use jaco_api::pb::{self, exec_client::ExecClient, forward_input, forward_output};
+use jaco_model::pb::{self, exec_client::ExecClient, forward_input, forward_output};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
     sync::mpsc,

@@ -1,6 +1,6 @@
 //! Advice about error codes for programs. The hints of [`ErrorCode`] name commands of `jaco`. Pure.
 
-use jaco_api::error::ErrorCode;
+use jaco_model::error::ErrorCode;
 
 /// Returns what a program or its user can do about an error, in terms of this crate.
 pub(crate) fn hint(code: ErrorCode) -> Option<&'static str> {

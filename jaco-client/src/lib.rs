@@ -74,9 +74,9 @@ pub use exec::{Deaf, Exec, ExecEvent, ExecInput, ExecOutput, ReplicaPlace, Repli
 pub use files::{FileSet, SetFile};
 pub use forward::Forwarded;
 pub use images::{ClusterImages, ImageLayers, ImageTransfer, PushedImage};
-pub use jaco_api::{
+pub use jaco_manifest::{ComposeFiles, Diagnostic, Severity};
+pub use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
-    manifest::{ComposeFiles, Diagnostic, Severity},
     model::{self, CopyId, Hazard, TransferId, VolumeBackupId, VolumeId},
 };
 pub use local_file::FileError;

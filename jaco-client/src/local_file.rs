@@ -5,7 +5,7 @@ use std::{
     path::Path,
 };
 
-use jaco_api::manifest::{TextProblem, decode_text};
+use jaco_manifest::{TextProblem, decode_text};
 
 use crate::manifest::file_system::{EntryKind, FileSystem, HostFileSystem};
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures::{Stream, StreamExt as _, TryStreamExt as _, future::BoxFuture};
-use jaco_api::{
+use jaco_model::{
     model::{DeploymentName, LogPosition, NodeName, ReplicaId, ServiceName, Timestamp},
     pb,
 };

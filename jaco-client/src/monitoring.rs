@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use jaco_api::{
+use jaco_model::{
     error::ErrorCode,
-    manifest,
     model::{DeploymentName, Difference, Explanation, Principal, Span, Timestamp, UsageHistory},
     pb::{self, monitoring_client::MonitoringClient},
 };
@@ -112,6 +111,6 @@ impl Client {
                 other => other,
             }
         };
-        Ok(manifest::diff(Some(&read(from).await?.document), &read(to).await?.document, false))
+        Ok(jaco_manifest::diff(Some(&read(from).await?.document), &read(to).await?.document, false))
     }
 }

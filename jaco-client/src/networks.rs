@@ -1,6 +1,6 @@
 //! Networks of deployments.
 
-use jaco_api::{
+use jaco_model::{
     model::NetworkSummary,
     pb::{self, networks_client::NetworksClient},
 };

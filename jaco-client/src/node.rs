@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use futures::TryStreamExt as _;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         Availability, Listener, MeshKeyRotation, MeshStatus, Node, NodeName, RaftRole, Span,

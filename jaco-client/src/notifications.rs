@@ -1,6 +1,6 @@
 //! Manages the targets of notifications.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{NotificationChannel, NotificationFilter, NotificationTarget},
     pb::{self, notifications_client::NotificationsClient},

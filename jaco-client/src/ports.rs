@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use jaco_api::{model::PortSummary, pb};
+use jaco_model::{model::PortSummary, pb};
 
 use crate::{Client, Error, retry::Idempotent, volumes::resources};
 

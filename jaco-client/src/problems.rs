@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::Diagnostic,
     model::{ClusterProblem, DeploymentName, OperatorAction, Span, Timestamp},
     pb::{self, troubleshooting_client::TroubleshootingClient},
 };

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use jaco_api::{
+use jaco_model::{
     model::{BackupTarget, DeploymentName, Drill, Exposure, FileKind},
     pb::{self, protection_client::ProtectionClient},
 };

@@ -2,7 +2,7 @@
 
 use std::{error::Error as _, iter::successors, time::Duration};
 
-use jaco_api::{delay::backoff, error::ErrorCode};
+use jaco_model::{delay::backoff, error::ErrorCode};
 use tonic::ConnectError;
 
 use crate::Error;
@@ -75,7 +75,7 @@ pub(crate) fn delay_before(n: u32) -> Duration {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::error::ApiError;
+    use jaco_model::error::ApiError;
 
     use super::*;
 

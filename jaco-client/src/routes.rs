@@ -1,7 +1,7 @@
 //! Routes of a domain: as stored in the cluster and as served by each node.
 
 use futures::TryStreamExt as _;
-use jaco_api::{
+use jaco_model::{
     model::{DeploymentName, NodeRoutes, RouteDetail, StoredRoutes},
     pb::{self, deployment_modes_client::DeploymentModesClient, route_report::Message},
 };

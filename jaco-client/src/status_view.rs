@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::model::{
+use jaco_model::model::{
     CertificateSummary, DeploymentName, DeploymentStatus, ReplicaId, ReplicaStatus, ServiceName,
 };
 

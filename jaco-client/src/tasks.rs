@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use jaco_api::{
+use jaco_model::{
     model::{DeploymentName, ExecCommand, ReplicaId, ServiceName, TerminalSize},
     pb::{self, create_task_request::Entrypoint, tasks_client::TasksClient},
 };

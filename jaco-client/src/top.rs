@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use jaco_api::{
+use jaco_model::{
     model::{NodeName, NodeUsage, ReplicaId, ReplicaUsage},
     pb,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
+use jaco_model::{
     convert::InvalidMessage,
     model::{DeploymentName, DeploymentUpdates, ImageUpdate, SafetyPoint, ServiceName},
     pb::{self, updates_client::UpdatesClient},

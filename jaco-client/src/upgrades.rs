@@ -1,6 +1,6 @@
 //! Upgrades of nodes to other versions.
 
-use jaco_api::{
+use jaco_model::{
     model::{NodeName, NodeUpgrade, UpgradeMode},
     pb::{self, upgrade_change_request::Change, upgrades_client::UpgradesClient},
 };

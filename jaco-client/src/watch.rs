@@ -1,7 +1,7 @@
 //! Reads the status of deployments and replicas, once or as a stream of changes.
 
 use futures::{Stream, StreamExt as _, TryStreamExt as _, future::BoxFuture};
-use jaco_api::{
+use jaco_model::{
     model::{
         CertificateSummary, DeploymentName, DeploymentStatus, ReplicaEvent, ReplicaId,
         ReplicaStatus, ServiceName,

@@ -8,13 +8,12 @@ use std::{
 };
 
 use jaco_backup::{BackupArchive, RecoveryKey, RecoverySecret};
+use jaco_control::contents::ContentStore;
 use jaco_engine::{
     backup::BackupSource,
-    contents::ContentStore,
-    seal::Keyring,
-    state::snapshot,
     testing::world::{World, service},
 };
+use jaco_state::{seal::Keyring, state::snapshot};
 
 const NODES: usize = 50;
 const DEPLOYMENTS: usize = 100;

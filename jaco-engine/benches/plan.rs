@@ -4,11 +4,11 @@
 
 use std::{collections::BTreeSet, sync::OnceLock};
 
-use jaco_api::model::{DeploymentName, NodeCondition, Placement, ServiceDefinition, Span};
-use jaco_engine::{
+use jaco_engine::testing::world::{World, name, service};
+use jaco_model::model::{DeploymentName, NodeCondition, Placement, ServiceDefinition, Span};
+use jaco_state::{
     scheduler::{drain, plan, touched},
     summary,
-    testing::world::{World, name, service},
 };
 
 const NODES: usize = 1_000;

@@ -5,16 +5,16 @@
 use std::{collections::BTreeMap, io::Write as _, net::SocketAddr, sync::Arc};
 
 use divan::{Bencher, counter::ItemsCount};
-use jaco_api::model::{Actor, AuditKind, NodeId};
-use jaco_engine::{
+use jaco_model::model::{Actor, AuditKind, NodeId};
+use jaco_raft::{
     clock::SystemClock,
-    command::{Command, RecordAudit},
     raft::{
         DiskStorage, GrpcTransport, Member, NoPeerRequests, Raft, RaftOptions, RaftStorage,
         RaftTiming, storage::Record,
     },
     submit::Submitter,
 };
+use jaco_state::command::{Command, RecordAudit};
 use tokio::{runtime::Runtime, sync::oneshot};
 
 fn main() {

@@ -12,12 +12,10 @@
 
 use std::{fmt::Debug, net::TcpListener, time::Duration};
 
-use jaco_engine::{
-    Node, NodeConfig,
-    api::model::{NotificationChannel, NotificationKind},
-    client::{Error, NewRegistryLogin, UsageQuery},
-    runtime::testing::FakeRuntime,
-};
+use jaco_client::{Error, NewRegistryLogin, UsageQuery};
+use jaco_engine::{Node, NodeConfig};
+use jaco_model::model::{NotificationChannel, NotificationKind};
+use jaco_runtime::testing::FakeRuntime;
 use jaco_test_machine::reserve_address;
 
 #[track_caller]

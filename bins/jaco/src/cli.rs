@@ -10,7 +10,7 @@ use crate::{commands, project::ProjectArgs};
 #[derive(Debug, Parser)]
 #[command(
     name = "jaco",
-    version = jaco_api::build::describe(),
+    version = jaco_model::build::describe(),
     propagate_version = false,
     max_term_width = 100,
     subcommand_required = true,

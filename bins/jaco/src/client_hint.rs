@@ -2,8 +2,8 @@
 
 use std::io;
 
-use jaco_api::error::ErrorCode;
 use jaco_client::Error;
+use jaco_model::error::ErrorCode;
 
 /// The hint for a node that does not know a call. Earlier versions only say that they do not.
 const OLD_NODE_HINT: &str = concat!(
@@ -41,7 +41,7 @@ pub(crate) fn client_hint(error: &Error) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::error::ApiError;
+    use jaco_model::error::ApiError;
 
     use super::*;
 

@@ -12,8 +12,8 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use jaco_api::model::RegistryPath;
 use jaco_client::context::ContextError;
+use jaco_model::model::RegistryPath;
 use serde::Deserialize;
 use zeroize::Zeroizing;
 

@@ -2,13 +2,13 @@
 
 use std::{fmt::Write as _, io, path::PathBuf, time::Duration};
 
-use jaco_api::{
-    error::ErrorCode,
-    manifest::{Diagnostic, Severity},
-    model::{InvalidName, NodeName, Span},
-};
 pub use jaco_client::FileError;
 use jaco_client::{Goal, ManifestError, NodeGoal, context::ContextError, describe_missed_goal};
+use jaco_manifest::{Diagnostic, Severity};
+use jaco_model::{
+    error::ErrorCode,
+    model::{InvalidName, NodeName, Span},
+};
 
 use crate::{
     client_hint::client_hint,
@@ -48,7 +48,7 @@ pub enum Error {
     #[error(
         "no compose file in {}: expected one of {}",
         dir.display(),
-        jaco_api::manifest::COMPOSE_FILE_NAMES.join(", ")
+        jaco_manifest::COMPOSE_FILE_NAMES.join(", ")
     )]
     NoCompose {
         /// The directory that was searched.
@@ -56,7 +56,7 @@ pub enum Error {
     },
     /// Neither file has this attribute.
     #[error(transparent)]
-    UnknownField(#[from] jaco_api::manifest::UnknownField),
+    UnknownField(#[from] jaco_manifest::UnknownField),
     /// The command line is incomplete or ambiguous.
     #[error("{message}")]
     Usage {
@@ -576,7 +576,7 @@ impl Error {
             let _ = writeln!(text, "  {}", reason.trim_end().replace('\n', "\n    "));
         }
         if diagnostics && !self.diagnostics().is_empty() {
-            text.push_str(&jaco_api::manifest::render(self.diagnostics(), color));
+            text.push_str(&jaco_manifest::render(self.diagnostics(), color));
             if !text.ends_with('\n') {
                 text.push('\n');
             }

@@ -12,8 +12,8 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{DeploymentName, Digest};
 use jaco_client::{Client, Diagnostic, write_private};
+use jaco_model::model::{DeploymentName, Digest};
 
 use crate::{dial::Environment, output::Output};
 

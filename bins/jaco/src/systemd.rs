@@ -176,7 +176,7 @@ mod tests {
         sync::{Arc, Mutex},
     };
 
-    use jaco_api::model::Timestamp;
+    use jaco_model::model::Timestamp;
 
     use super::*;
     use crate::cli::Format;

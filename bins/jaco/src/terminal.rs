@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal as _};
 
-use jaco_api::model::TerminalSize;
+use jaco_model::model::TerminalSize;
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
     fs::{FileType, fstat},

@@ -22,10 +22,8 @@ use std::{
 };
 
 use ipnet::IpNet;
-use jaco_api::{
-    manifest::{Source, TextProblem, decode_text, typed::explain_yaml},
-    model::{AddressPools, Domain, InvalidAddresses, NodeName},
-};
+use jaco_manifest::{Source, TextProblem, decode_text, typed::explain_yaml};
+use jaco_model::model::{AddressPools, Domain, InvalidAddresses, NodeName};
 use serde::Deserialize;
 use serde_saphyr::{Location, Spanned};
 

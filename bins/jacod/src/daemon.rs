@@ -2,12 +2,12 @@
 
 use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
-use jaco_api::model::is_public_address;
 use jaco_dashboard::Dashboard;
 use jaco_engine::node::{
     Mesh, MountTable, Naming, Node, NodeConfig, NodeError, Readiness, StopTimeout,
 };
 use jaco_git::{DockerBuilder, SystemTools};
+use jaco_model::model::is_public_address;
 use jaco_net::{
     Bridges, EngineChains, NftFirewall,
     dns::Forwarders,

@@ -8,7 +8,7 @@
 
 use std::{fmt, fs, io, net::IpAddr, path::Path};
 
-use jaco_api::model::is_public_address;
+use jaco_model::model::is_public_address;
 use jaco_net::edge::{AddressRole, HostInterfaces as _, InterfaceAddress, KernelInterfaces};
 
 /// An address of the host and the interface that has it.

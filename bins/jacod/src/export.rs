@@ -11,12 +11,12 @@ use std::{
     time::SystemTime,
 };
 
-use jaco_api::{
+use jaco_engine::backup::{BackupError, OfflineError, open_stopped};
+use jaco_model::{
     build,
     error::ErrorCode,
     model::{BackupRecipient, Timestamp},
 };
-use jaco_engine::backup::{BackupError, OfflineError, open_stopped};
 
 use crate::config::{self, ConfigError};
 

@@ -6,11 +6,8 @@ use std::{
     sync::Arc,
 };
 
-use jaco_api::{manifest::decode_text, model::ChallengeKind};
-use jaco_engine::{
-    control::AcmeOptions,
-    node::{EdgeOptions, IngressOptions},
-};
+use jaco_control::control::AcmeOptions;
+use jaco_engine::node::{EdgeOptions, IngressOptions};
 use jaco_ingress::{
     CertStoreError, DnsProvider, Limits, SealedCertStore,
     acme::ExternalAccount,
@@ -19,6 +16,8 @@ use jaco_ingress::{
         Rfc2136Settings, TsigKey,
     },
 };
+use jaco_manifest::decode_text;
+use jaco_model::model::ChallengeKind;
 
 use crate::config::{
     Config,

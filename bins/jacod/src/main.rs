@@ -20,7 +20,7 @@ use std::{
 };
 
 use clap::Parser;
-use jaco_api::model::BackupRecipient;
+use jaco_model::model::BackupRecipient;
 
 /// The allocators of the C libraries are slow for many requests in parallel. With mimalloc, the resident memory
 /// grows with each backup and copy.
@@ -29,7 +29,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Run a JACO cluster node.
 #[derive(Debug, Parser)]
-#[command(name = "jacod", version = jaco_api::build::describe(), about)]
+#[command(name = "jacod", version = jaco_model::build::describe(), about)]
 struct Arguments {
     /// Path to the configuration file [default: /etc/jaco/jacod.yaml, if it exists]
     #[arg(long, value_name = "FILE", env = "JACO_CONFIG")]

@@ -16,8 +16,8 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::sync::LockExt as _;
 use jaco_engine::node::SocketStore;
+use jaco_model::sync::LockExt as _;
 use sd_notify::NotifyState;
 use tokio::{net::UnixStream, time::timeout};
 

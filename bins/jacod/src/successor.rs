@@ -2,7 +2,7 @@
 
 use std::{env, ffi::OsStr, fs, process::Stdio, time::Duration};
 
-use jaco_api::model::Feature;
+use jaco_model::model::Feature;
 use tokio::{process::Command, time::timeout};
 
 /// Maximum time for an answer of another program. A busy host needs seconds to start one that was just installed. Clients are

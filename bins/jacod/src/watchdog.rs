@@ -5,10 +5,8 @@
 
 use std::{env, path::Path, process::ExitCode, time::Duration};
 
-use jaco_engine::{
-    clock::SystemClock,
-    node::{Watchdog, fence_after_failure},
-};
+use jaco_engine::node::{Watchdog, fence_after_failure};
+use jaco_raft::clock::SystemClock;
 use jaco_runtime::DockerRuntime;
 
 use crate::{config, fail, notifier::NOTIFY_SOCKET, systemd};

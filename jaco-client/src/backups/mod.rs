@@ -4,7 +4,7 @@ pub(super) mod schedule;
 
 use std::{io, time::Duration};
 
-use jaco_api::{
+use jaco_model::{
     model::BackupRecipient,
     pb::{self, backups_client::BackupsClient},
 };

@@ -1,6 +1,6 @@
 //! Scheduled backups.
 
-use jaco_api::{
+use jaco_model::{
     model::Timestamp,
     pb::{self, backup_schedule_client::BackupScheduleClient},
 };

@@ -14,7 +14,7 @@ use std::{
 };
 
 use futures::future::pending;
-use jaco_api::{
+use jaco_model::{
     convert::{InvalidMessage, parse, parse_digest},
     error::ErrorCode,
     model::{Digest, ImageName, ImageSummary, NodeName, StoredImage},

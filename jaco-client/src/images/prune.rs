@@ -1,7 +1,7 @@
 //! Removes images that no deployment needs any more.
 
 use futures::TryStreamExt as _;
-use jaco_api::{
+use jaco_model::{
     model::{NodeName, PrunedNode},
     pb,
 };

@@ -1,6 +1,6 @@
 //! Logins of the cluster at image registries.
 
-use jaco_api::{
+use jaco_model::{
     model::{RegistryLogin, RegistryPath},
     pb,
 };

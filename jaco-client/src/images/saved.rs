@@ -15,7 +15,7 @@ use std::{
 };
 
 use flate2::{Compression, write::DeflateEncoder};
-use jaco_api::{
+use jaco_model::{
     model::{Digest, layers_in_config},
     pb::{self, image_piece::Piece},
 };

@@ -2,10 +2,8 @@
 
 use std::path::PathBuf;
 
-use jaco_api::{
-    error::ErrorCode,
-    manifest::{COMPOSE_FILE_NAMES, Diagnostic, Severity},
-};
+use jaco_manifest::{COMPOSE_FILE_NAMES, Diagnostic, Severity};
+use jaco_model::error::ErrorCode;
 
 use crate::FileError;
 

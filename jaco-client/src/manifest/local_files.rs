@@ -11,11 +11,8 @@ use std::{
 };
 
 use bytes::Bytes;
-use jaco_api::{
-    manifest::{ClientPath, FileProblem, Files, ManifestFile, PackProblem},
-    model::Digest,
-    sync::LockExt as _,
-};
+use jaco_manifest::{ClientPath, FileProblem, Files, ManifestFile, PackProblem};
+use jaco_model::{model::Digest, sync::LockExt as _};
 
 use super::{
     file_system::{EntryKind, FileSystem},

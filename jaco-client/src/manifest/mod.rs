@@ -13,13 +13,10 @@ mod traefik;
 use std::{collections::BTreeMap, fmt, path::Path};
 
 use bytes::Bytes;
-use jaco_api::{
-    manifest::{
-        Diagnostic, ResolveOptions, Resolved, Severity, Source, normalize, read_variable,
-        resolve_with,
-    },
-    model::{BindAllowlist, Digest, Hazard, NodeName, ServiceName, VolumeDetails},
+use jaco_manifest::{
+    Diagnostic, ResolveOptions, Resolved, Severity, Source, normalize, read_variable, resolve_with,
 };
+use jaco_model::model::{BindAllowlist, Digest, Hazard, NodeName, ServiceName, VolumeDetails};
 
 use self::local_files::{Directories, LocalFiles};
 pub use self::{

@@ -1,9 +1,7 @@
 //! Reads and changes the name of a manifest's deployment.
 
-use jaco_api::{
-    manifest::{ComposeProject, compose_project, read_deployment, rename_deployment},
-    model::DeploymentName,
-};
+use jaco_manifest::{ComposeProject, compose_project, read_deployment, rename_deployment};
+use jaco_model::model::DeploymentName;
 
 use super::{Manifest, ManifestError, local_files::LocalFiles};
 

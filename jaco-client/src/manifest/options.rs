@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use jaco_api::manifest::{
+use jaco_manifest::{
     ComposeFiles, ResolveOptions, Source, default_jaco, find_compose_files_with, is_compose,
 };
 

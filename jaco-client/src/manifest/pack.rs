@@ -5,7 +5,8 @@
 
 use std::{io, path::Path};
 
-use jaco_api::{manifest::PackProblem, model::MAX_CONTENT_BYTES};
+use jaco_manifest::PackProblem;
+use jaco_model::model::MAX_CONTENT_BYTES;
 
 use super::file_system::{EntryKind, EntryMetadata, FileSystem};
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use jaco_api::{
+use jaco_manifest::list_preview_variables;
+use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
-    manifest::list_preview_variables,
     model::{
         DeploymentName, PreviewSpec, VolumeKind, VolumeState, VolumeTransfer, key_of_directory,
     },

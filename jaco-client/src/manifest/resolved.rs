@@ -3,9 +3,9 @@
 use std::{borrow::Cow, collections::BTreeSet, fmt, future::pending, panic::resume_unwind};
 
 use bytes::Bytes;
-use jaco_api::{
+use jaco_manifest::{Diagnostic, Source, typed};
+use jaco_model::{
     error::ErrorCode,
-    manifest::{Diagnostic, Source, typed},
     model::{
         DeploymentName, Digest, Hazard, MountSource, NodeName, PreviewSpec, RouteSpec,
         VolumeDetails, VolumeKind, VolumeName, path_below, volume_location,

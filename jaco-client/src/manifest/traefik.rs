@@ -2,12 +2,8 @@
 
 use std::{fmt, path::Path};
 
-use jaco_api::{
-    convert::parse,
-    manifest::{Diagnostic, Source, typed},
-    model::DeploymentName,
-    pb,
-};
+use jaco_manifest::{Diagnostic, Source, typed};
+use jaco_model::{convert::parse, model::DeploymentName, pb};
 use serde::Serialize;
 
 use super::{Manifest, ManifestError, file_system::HostFileSystem, options::read_source};

@@ -4,7 +4,7 @@ mod options;
 
 use std::{collections::BTreeMap, fmt};
 
-use jaco_api::{
+use jaco_model::{
     model::{BuildLog, DeploymentName, GitCommit, RepoName, RepoStatus},
     pb::{self, deploy_client::DeployClient, repos_client::ReposClient},
 };

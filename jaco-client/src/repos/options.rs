@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use jaco_api::{
+use jaco_model::{
     model::{DeploymentName, Forge, Hazard},
     pb::{self, repo_options::Texts},
 };

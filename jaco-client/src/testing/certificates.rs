@@ -1,6 +1,6 @@
 //! Certificates and routes of the fake cluster. It does not check certificates and does not store their keys.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     pb::*,
 };

@@ -1,7 +1,7 @@
 //! Commands, files and ports of the fake cluster, answered from its tables.
 
 use futures::{StreamExt as _, stream};
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     pb::*,
 };

@@ -1,8 +1,8 @@
 //! Deployments of the fake cluster and their services.
 
-use jaco_api::{
+use jaco_manifest::{Diagnostic, Source, check};
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::{Diagnostic, Source, check},
     model::{DeploymentName, DeploymentState, DeploymentStatus, Hazard, ServiceStatus, Timestamp},
     pb::{self, ApplyRequest},
 };

@@ -1,6 +1,6 @@
 //! Secrets and configs of the fake cluster. It does not store their contents.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     pb::*,
 };

@@ -1,8 +1,8 @@
 //! Membership of the fake cluster.
 
-use jaco_api::{
+use jaco_manifest::typed::mask_traefik_config;
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::typed::mask_traefik_config,
     model,
     pb::*,
     sync::LockExt as _,

@@ -30,9 +30,9 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     error::ApiError,
-    manifest::Diagnostic,
     model::{
         AuditEvent, ClusterStatus, DeploymentName, DeploymentStatus, OperatorToken, ReplicaEvent,
         ReplicaId, ReplicaStatus,
@@ -43,7 +43,7 @@ pub use monitoring::MonitoringTables;
 use tokio::sync::watch;
 pub use transfers::TransferTables;
 
-pub use jaco_api::pb;
+pub use jaco_model::pb;
 
 /// The state of the fake cluster.
 #[derive(Debug, Default)]

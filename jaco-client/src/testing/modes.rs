@@ -1,6 +1,6 @@
 //! Records requests for maintenance and previews.
 
-use jaco_api::pb::{
+use jaco_model::pb::{
     ReservePreviewRequest, SetMaintenanceRequest, SetModeResponse,
     deployment_modes_server::DeploymentModes,
 };

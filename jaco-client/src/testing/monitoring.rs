@@ -1,6 +1,6 @@
 //! The problems, the usage and the notification targets of the fake cluster. It sends nothing.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     pb::{
         self, monitoring_server::Monitoring, notifications_server::Notifications,

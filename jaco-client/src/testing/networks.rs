@@ -1,6 +1,6 @@
 //! Networks of the fake cluster, and files that are sent with manifests.
 
-use jaco_api::pb::{
+use jaco_model::pb::{
     ContentPiece, ListNetworksRequest, ListNetworksResponse, MissingContentsRequest,
     MissingContentsResponse, PutContentResponse, contents_server, networks_server,
 };

@@ -1,6 +1,6 @@
 //! The exposure of the fake cluster.
 
-use jaco_api::pb::{self, protection_server::Protection};
+use jaco_model::pb::{self, protection_server::Protection};
 use tonic::{Request, Response, Status};
 
 use super::{FakeCluster, services::Answer};

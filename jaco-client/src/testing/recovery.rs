@@ -1,6 +1,6 @@
 //! The trash and the backups of the fake cluster.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorSubcode},
     model::BackupChange,
     pb::{

@@ -3,7 +3,7 @@
 use std::{io, path::Path};
 
 use hyper_util::rt::TokioIo;
-use jaco_api::pb::{
+use jaco_model::pb::{
     audit_server::AuditServer, backup_schedule_server::BackupScheduleServer,
     backups_server::BackupsServer, certs_server::CertsServer, cluster_server::ClusterServer,
     contents_server::ContentsServer, deploy_server::DeployServer,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures::{StreamExt as _, stream, stream::BoxStream};
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{DeploymentName, Timestamp},
     pb::*,
@@ -122,7 +122,7 @@ pub(super) fn not_found(code: ErrorCode, what: &str) -> ApiError {
 fn deployment<'a>(
     t: &'a mut Tables,
     name: &str,
-) -> Result<&'a mut jaco_api::model::DeploymentStatus, ApiError> {
+) -> Result<&'a mut jaco_model::model::DeploymentStatus, ApiError> {
     t.deployments
         .values_mut()
         .find(|d| d.name == *name)
@@ -168,8 +168,8 @@ impl deploy_server::Deploy for FakeCluster {
                 }
                 _ => {
                     let state = &mut deployment(t, &name)?.state;
-                    if *state == jaco_api::model::DeploymentState::Stopped {
-                        *state = jaco_api::model::DeploymentState::Active;
+                    if *state == jaco_model::model::DeploymentState::Stopped {
+                        *state = jaco_model::model::DeploymentState::Active;
                     }
                     next_revision(t, &name)?.revision
                 }
@@ -195,7 +195,7 @@ impl deploy_server::Deploy for FakeCluster {
         let request = r.get_ref().clone();
         self.answer(&r, format!("delete {} {}", request.deployment, request.volumes), |t| {
             let deployment = deployment(t, &request.deployment)?;
-            deployment.state = jaco_api::model::DeploymentState::Deleting;
+            deployment.state = jaco_model::model::DeploymentState::Deleting;
             let name = deployment.name.clone();
             // Without replicas, there is nothing to stop.
             if !t.replicas.keys().any(|id| id.deployment == name) {
@@ -236,8 +236,8 @@ impl deploy_server::Deploy for FakeCluster {
         let name = r.get_ref().deployment.clone();
         self.answer(&r, format!("stop {name}"), |t| {
             let deployment = deployment(t, &name)?;
-            let changed = deployment.state != jaco_api::model::DeploymentState::Stopped;
-            deployment.state = jaco_api::model::DeploymentState::Stopped;
+            let changed = deployment.state != jaco_model::model::DeploymentState::Stopped;
+            deployment.state = jaco_model::model::DeploymentState::Stopped;
             Ok(ChangeResponse { revision: deployment.revision, changed, warnings: Vec::new() })
         })
     }
@@ -245,8 +245,8 @@ impl deploy_server::Deploy for FakeCluster {
         let name = r.get_ref().deployment.clone();
         self.answer(&r, format!("start {name}"), |t| {
             let deployment = deployment(t, &name)?;
-            if deployment.state == jaco_api::model::DeploymentState::Stopped {
-                deployment.state = jaco_api::model::DeploymentState::Active;
+            if deployment.state == jaco_model::model::DeploymentState::Stopped {
+                deployment.state = jaco_model::model::DeploymentState::Active;
             }
             Ok(ChangeResponse {
                 revision: deployment.revision,

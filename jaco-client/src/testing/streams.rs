@@ -1,7 +1,7 @@
 //! Streams of the fake cluster that stay open for new items.
 
 use futures::{StreamExt as _, stream};
-use jaco_api::pb::{LogBatch, LogPosition};
+use jaco_model::pb::{LogBatch, LogPosition};
 use tokio_stream::wrappers::WatchStream;
 use tonic::{Response, Status};
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{CopyConsistency, TransferKind, TransferPhase},
     pb::{

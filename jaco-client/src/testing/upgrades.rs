@@ -1,6 +1,6 @@
 //! Upgrades of the fake cluster. A node runs the new version as soon as it is asked to.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::NodeVersion,
     pb::{upgrade_change_request::Change, *},

@@ -1,6 +1,6 @@
 //! Volumes and published ports of the fake cluster.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::VolumeState,
     pb::{

@@ -1,6 +1,6 @@
 //! Restores all volumes of an application.
 
-use jaco_api::{
+use jaco_model::{
     model::{DeploymentName, Hazard, NodeName, Timestamp, TransferKind, VolumeTransfer},
     pb,
 };

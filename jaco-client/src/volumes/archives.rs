@@ -7,7 +7,7 @@ use futures::{
     Stream, StreamExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
 };
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorSubcode},
     model::{CopyId, NodeName, TransferKind, VolumeRef, VolumeTransfer},
     pb::{self, volume_transfers_client::VolumeTransfersClient},

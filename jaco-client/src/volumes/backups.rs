@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use jaco_api::{
+use jaco_model::{
     model::{
         BackupChange, NodeName, ProtectionGap, TransferKind, VolumeBackup, VolumeBackupId,
         VolumeBackupList, VolumeTransfer,

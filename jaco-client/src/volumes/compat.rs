@@ -6,7 +6,7 @@ use std::io;
 
 use bytes::Bytes;
 use futures::{Stream, stream::BoxStream};
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{CopyId, NodeName, Timestamp, VolumeId, VolumeTransfer},
 };

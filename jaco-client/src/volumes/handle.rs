@@ -1,6 +1,6 @@
 //! The handle of a volume, with its calls to move and clone it.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{CopyId, NodeName, TransferKind, VolumeDetails, VolumeId, VolumeTransfer},
     pb,

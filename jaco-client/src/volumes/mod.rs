@@ -15,7 +15,7 @@ mod transfer_updates;
 mod transfers;
 mod trash;
 
-use jaco_api::{
+use jaco_model::{
     model::{NodeName, VolumeCopy, VolumeDetails, VolumeSummary},
     pb::{self, resources_client::ResourcesClient},
 };

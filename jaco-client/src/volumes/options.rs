@@ -1,6 +1,6 @@
 //! The options of the calls for volumes. Each type has only what its call honours.
 
-use jaco_api::model::{CopyId, Hazard, NodeName, Timestamp, VolumeBackupId, VolumeId};
+use jaco_model::model::{CopyId, Hazard, NodeName, Timestamp, VolumeBackupId, VolumeId};
 
 /// The options of [`VolumeHandle::start_move`](crate::VolumeHandle::start_move).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Removes and forgets volumes, and removes copies.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{CopyId, NodeName, VolumeDetails, VolumeId},
     pb,

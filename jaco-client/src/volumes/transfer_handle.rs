@@ -2,7 +2,7 @@
 
 use std::{ops::Deref, time::Duration};
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorSubcode},
     model::{TransferId, TransferKind, VolumeRef, VolumeTransfer},
 };

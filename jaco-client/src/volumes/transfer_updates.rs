@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{TransferId, VolumeTransfer},
     pb::{self, transfer_progress_client::TransferProgressClient},

@@ -1,6 +1,6 @@
 //! Starts, plans, lists and cancels transfers.
 
-use jaco_api::{
+use jaco_model::{
     error::ErrorSubcode,
     model::{Hazard, NodeName, TransferKind, VolumeId, VolumeTransfer},
     pb::{

@@ -1,6 +1,6 @@
 //! Lists the trash, brings volumes back from it, and empties it.
 
-use jaco_api::{
+use jaco_model::{
     error::ErrorCode,
     model::{DeploymentName, TransferKind, VolumeCopy},
     pb::{self, volume_recovery_client::VolumeRecoveryClient},

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{ReplicaId, ReplicaState, ServiceName};
+use jaco_model::model::{ReplicaId, ReplicaState, ServiceName};
 use tokio::time::{Instant, timeout_at};
 
 use super::Wait;

@@ -8,7 +8,7 @@ mod surplus;
 
 use std::{fmt, ops::ControlFlow, time::Duration};
 
-use jaco_api::model::{
+use jaco_model::model::{
     DeploymentName, DeploymentState, DeploymentStatus, ReplicaState, ReplicaStatus, RolloutPhase,
     ServiceName, ServiceStatus,
 };

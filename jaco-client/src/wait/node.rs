@@ -2,7 +2,7 @@
 
 use std::{fmt, time::Duration};
 
-use jaco_api::model::{NodeName, NodeStatus};
+use jaco_model::model::{NodeName, NodeStatus};
 
 use super::{Verdict, WaitResult};
 use crate::{Client, Error, ErrorCode, NodeDetail, node::NodeRemains};

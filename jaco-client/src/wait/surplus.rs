@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::ControlFlow};
 
-use jaco_api::model::{DeploymentName, ReplicaState, ServiceName};
+use jaco_model::model::{DeploymentName, ReplicaState, ServiceName};
 use tokio::time::{Instant, timeout};
 
 use super::{Goal, Wait};

@@ -3,16 +3,16 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::TryStreamExt as _;
-use jaco_api::{
+use jaco_client::{
+    Apply, AuditFilter, Client, Error, EventQuery, Goal, IssueToken, LogQuery, Notice,
+    RemoveVolumeOptions, StatusQuery, Wait, WaitResult, testing::FakeCluster,
+};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         DeploymentState, DeploymentStatus, Health, Reason, ReplicaId, ReplicaState, ReplicaStatus,
         Role, RolloutPhase, RolloutStatus, ServiceStatus, Timestamp,
     },
-};
-use jaco_client::{
-    Apply, AuditFilter, Client, Error, EventQuery, Goal, IssueToken, LogQuery, Notice,
-    RemoveVolumeOptions, StatusQuery, Wait, WaitResult, testing::FakeCluster,
 };
 
 fn deployment(revision: u64, state: DeploymentState, running: u32) -> DeploymentStatus {

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use jaco_api::{
+use jaco_client::{Apply, Client, Error, ErrorCode, Goal, LogQuery, Wait, testing::FakeCluster};
+use jaco_model::{
     error::ApiError,
     model::{DeploymentState, Health, ReplicaState, ReplicaStatus, Timestamp},
 };
-use jaco_client::{Apply, Client, Error, ErrorCode, Goal, LogQuery, Wait, testing::FakeCluster};
 
 /// Applies the deployment `shop` with the service `web`.
 async fn apply_shop(client: &Client) {

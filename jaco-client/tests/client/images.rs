@@ -8,8 +8,8 @@ use std::{
     },
 };
 
-use jaco_api::model::{Digest, ImageName, StoredImage};
 use jaco_client::{Error, PushedImage, testing::FakeCluster};
+use jaco_model::model::{Digest, ImageName, StoredImage};
 
 /// An image in a local engine, with the archive in which the engine saves it.
 struct SavedImage {

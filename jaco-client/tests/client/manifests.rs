@@ -2,12 +2,12 @@
 
 use std::fs;
 
-use jaco_api::manifest::{Source, check};
 use jaco_client::{
     ApiError, Diagnostic, Error, ErrorCode, Hazard, Manifest, ManifestError, Severity,
     context::Environment,
     testing::{FakeCluster, pb},
 };
+use jaco_manifest::{Source, check};
 
 /// A directory with a manifest.
 struct Project(tempfile::TempDir);

@@ -10,14 +10,14 @@ use std::{
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
-use jaco_api::model::{
-    Actor, AuditEvent, AuditKind, ExecCommand, Identity, ReplicaEvent, ReplicaState, ReplicaStatus,
-    Signal, TerminalSize, Timestamp,
-};
 use jaco_client::{
     AuditFilter, Client, Error, ErrorCode, EventQuery, ExecEvent, LogQuery, Notice, ReplicaTarget,
     StatusQuery,
     testing::{FakeCluster, pb},
+};
+use jaco_model::model::{
+    Actor, AuditEvent, AuditKind, ExecCommand, Identity, ReplicaEvent, ReplicaState, ReplicaStatus,
+    Signal, TerminalSize, Timestamp,
 };
 use jaco_test_machine::reserve_address;
 use tokio::{net::TcpListener, task::JoinHandle};
@@ -284,7 +284,7 @@ fn running_replica() -> ReplicaStatus {
         id: "shop.web.1".parse().unwrap(),
         node: "node-a".parse().unwrap(),
         state: ReplicaState::Running,
-        health: jaco_api::model::Health::None,
+        health: jaco_model::model::Health::None,
         reason: None,
         generation: 1,
         revision: 1,

@@ -15,7 +15,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let name: DeploymentName = visit.fields.require("name")?;
     let fetched = visit.client.deployment(&name, None, false).await?;
     // The cluster shows labels to deployers, but proxies read passwords from them.
-    let mut document = jaco_api::manifest::mask_for_viewers(&fetched.document);
+    let mut document = jaco_manifest::mask_for_viewers(&fetched.document);
     let mut services = std::mem::take(&mut document.services);
     for (schedule, container) in services.values_mut() {
         // These are JACO's own records, which no file has.

@@ -8,16 +8,16 @@ pub mod schedule;
 
 use std::{fmt, io::Write, sync::Arc};
 
-use jaco_api::model::{BackupRecipient, ClusterId, Digest, NodeName, Timestamp};
 use jaco_backup::{BackupMeta, BackupPart, write_backup};
-
-pub use jaco_backup::BackupError;
-
-use crate::{
-    contents::{self, ContentStore},
+use jaco_model::model::{BackupRecipient, ClusterId, Digest, NodeName, Timestamp};
+use jaco_state::{
     seal::Keyring,
     state::{State, snapshot},
 };
+
+pub use jaco_backup::BackupError;
+
+use crate::contents::{self, ContentStore};
 
 /// Everything that a backup consists of.
 pub struct BackupSource {

@@ -2,7 +2,7 @@
 
 use std::{io, time::Duration};
 
-use jaco_api::model::units;
+use jaco_model::model::units;
 
 /// The reason why a repository cannot be read, built or reported to.
 #[derive(Debug, thiserror::Error)]

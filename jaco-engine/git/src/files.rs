@@ -8,8 +8,8 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use jaco_api::{model::Digest, sync::LockExt as _};
 use jaco_client::file_system::{EntryKind, EntryMetadata, FileSystem};
+use jaco_model::{model::Digest, sync::LockExt as _};
 
 use crate::{
     CommitTree, sops,

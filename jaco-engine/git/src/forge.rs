@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use http::{StatusCode, header};
-use jaco_api::model::{CommitState, CommitStatus, Forge};
 use jaco_https::{CertificateDer, HttpsError, configure_client, load_system_roots, read_body};
+use jaco_model::model::{CommitState, CommitStatus, Forge};
 use rustls_pki_types::pem::PemObject as _;
 use serde_json::{Value as Json, json};
 

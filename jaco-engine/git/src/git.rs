@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{model::GitCommit, sync::LockExt as _};
+use jaco_model::{model::GitCommit, sync::LockExt as _};
 
 use crate::{
     CommitTree, GitError, GitRemote, GitScheme, RemoteBranches,

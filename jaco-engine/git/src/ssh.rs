@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base64::prelude::*;
-use jaco_api::model::Digest;
+use jaco_model::model::Digest;
 
 use crate::{GitError, GitUrl, sandbox::Sandbox};
 

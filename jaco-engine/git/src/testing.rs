@@ -9,7 +9,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_model::{
     model::{CommitStatus, Digest, GitCommit},
     sync::LockExt as _,
 };

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, panic::resume_unwind, time::Duration};
 
 use async_trait::async_trait;
-use jaco_api::model::CommitStatus;
+use jaco_model::model::CommitStatus;
 use tokio_util::sync::CancellationToken;
 
 use crate::{

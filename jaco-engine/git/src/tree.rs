@@ -10,7 +10,7 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
-use jaco_api::model::{Digest, GitCommit};
+use jaco_model::model::{Digest, GitCommit};
 
 use crate::GitError;
 

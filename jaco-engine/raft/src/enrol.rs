@@ -8,13 +8,15 @@ use jaco_model::{
     model::Node,
     pb,
 };
+use jaco_state::{
+    seal::{self, DataKey, Keyring, SealError},
+    state::State,
+};
 use zeroize::Zeroizing;
 
 use crate::{
     clock::Clock,
     pki::{Authority, PeerIdentity, PkiError},
-    seal::{self, DataKey, Keyring, SealError},
-    state::State,
 };
 
 /// The reason why a certificate or a data key is refused.

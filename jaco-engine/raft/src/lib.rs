@@ -11,6 +11,3 @@ pub mod submit;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod watch;
-
-use jaco_durable as durable;
-use jaco_state::{command, seal, state};

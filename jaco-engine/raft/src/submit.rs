@@ -8,15 +8,11 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use jaco_model::{error::ApiError, model::Actor};
+use jaco_state::command::{Command, Envelope, Outcome};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use tokio::time::{Instant, timeout_at};
 
-use crate::{
-    clock::Clock,
-    command::{Command, Envelope, Outcome},
-    retry::Backoff,
-    watch::StateWatch,
-};
+use crate::{clock::Clock, retry::Backoff, watch::StateWatch};
 
 /// Time limit for a command. After that, the caller gets the reason for the delay.
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -201,10 +197,10 @@ mod tests {
     };
 
     use jaco_model::{error::ErrorCode, model::AuditKind};
+    use jaco_state::command::RecordAudit;
 
     use super::*;
     use crate::{
-        command::RecordAudit,
         testing::{ManualClock, builders::empty_state_at},
         watch,
     };

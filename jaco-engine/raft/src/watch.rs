@@ -6,9 +6,10 @@
 
 use std::sync::Arc;
 
+use jaco_state::state::State;
 use tokio::sync::watch;
 
-use crate::{opaque::Opaque, state::State};
+use crate::opaque::Opaque;
 
 /// The state machine has stopped, so there will be no newer state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

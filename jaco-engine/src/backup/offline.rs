@@ -8,18 +8,16 @@ use std::{
     sync::Arc,
 };
 
-use jaco_api::{
+use jaco_control::contents::ContentStore;
+use jaco_model::{
     error::ErrorCode,
     model::{BackupRecipient, Timestamp},
 };
+use jaco_raft::raft::{self, DiskStorage, RaftError, storage::StorageError};
+use jaco_state::seal::{Keyring, SealError};
 
 use super::BackupSource;
-use crate::{
-    contents::ContentStore,
-    node::{DataDirectory, NodeError},
-    raft::{self, DiskStorage, RaftError, storage::StorageError},
-    seal::{Keyring, SealError},
-};
+use crate::node::{DataDirectory, NodeError};
 
 /// The reason why the data of a stopped node cannot be read.
 #[derive(Debug, thiserror::Error)]

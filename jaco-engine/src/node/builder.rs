@@ -6,9 +6,22 @@ use std::{
     sync::{Arc, Mutex, Weak},
 };
 
-use jaco_api::{build, model::NodeName};
+use jaco_control::{
+    admission::Attempts,
+    contents::ContentStore,
+    control::AcmeOptions,
+    mount_table::MountTable,
+    rpc::{Api, JoinedPeers, Peers, Server, UnixSocket},
+};
 use jaco_ingress::{CertStore, MemoryCertStore};
+use jaco_model::{build, model::NodeName};
 use jaco_net::{Bridges, EngineChains, Firewall, NoFirewall};
+use jaco_raft::{
+    clock::{Clock, SystemClock},
+    raft::{
+        DiskStorage, GrpcTransport, PeerTransport, RaftStorage, RaftTiming, storage::StorageError,
+    },
+};
 use jaco_runtime::ContainerRuntime;
 use tokio::sync::{mpsc, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -40,17 +53,6 @@ use super::{
     supervisor::{NodeSupervisor, SupervisorHandle},
     upgrades::{NodeUpgrades, version::VersionHold},
     watchdog::Watchdog,
-};
-use crate::{
-    admission::Attempts,
-    clock::{Clock, SystemClock},
-    contents::ContentStore,
-    control::AcmeOptions,
-    mount_table::MountTable,
-    raft::{
-        DiskStorage, GrpcTransport, PeerTransport, RaftStorage, RaftTiming, storage::StorageError,
-    },
-    rpc::{Api, JoinedPeers, Peers, Server, UnixSocket},
 };
 
 /// Collects the configuration and the dependencies of a node that is not started yet.

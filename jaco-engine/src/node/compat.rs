@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use jaco_net::{Firewall, MeshDevice};
+use jaco_raft::raft::RaftStorage;
 use jaco_runtime::ContainerRuntime;
 
 use super::{Builder, Mesh};
-use crate::raft::RaftStorage;
 
 impl Builder {
     /// Sets a container engine that the caller shares with other users.

@@ -6,7 +6,7 @@ use std::{
     path::PathBuf,
 };
 
-use jaco_api::model::{AddressPools, InvalidName, NodeName};
+use jaco_model::model::{AddressPools, InvalidName, NodeName};
 
 /// Configuration of a node.
 ///

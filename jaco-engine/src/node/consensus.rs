@@ -2,7 +2,16 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::{error::ApiError, model::NodeId};
+use jaco_control::{
+    control::{LeaderTaskStatuses, Lease, Sessions},
+    rpc::Membership,
+};
+use jaco_model::{error::ApiError, model::NodeId};
+use jaco_raft::{
+    raft::{Member, Raft, RaftOptions, RaftStorage},
+    retry::Backoff,
+};
+use jaco_state::{seal::Keyring, state::State};
 use tokio::{
     sync::watch,
     time::{Instant, sleep},
@@ -15,14 +24,6 @@ use super::{
     membership::{
         peer_requests::NodePeerRequestHandler, starts::DaemonStarts, successor::SuccessorCluster,
     },
-};
-use crate::{
-    control::{LeaderTaskStatuses, Lease, Sessions},
-    raft::{Member, Raft, RaftOptions, RaftStorage},
-    retry::Backoff,
-    rpc::Membership,
-    seal::Keyring,
-    state::State,
 };
 
 /// Maximum time until a node that has just started its log has a leader.

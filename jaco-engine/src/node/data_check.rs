@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
+use jaco_raft::raft;
+use jaco_state::seal::Keyring;
+
 use super::{data_dir::DataDirectory, error::NodeError};
-use crate::{raft, seal::Keyring};
 
 /// Checks that this version can read a data directory, while another daemon uses it. Takes no lock and changes nothing. A
 /// directory that is missing or has no cluster can be read.

@@ -27,12 +27,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_api::model::{ClusterId, NodeId, NodeName};
+use jaco_model::model::{ClusterId, NodeId, NodeName};
+use jaco_raft::raft::Member;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 use super::error::NodeError;
-use crate::{durable, raft::Member};
 
 /// The data directory of this node. It stays locked while this value exists.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ impl DataDirectory {
             let path = path.to_owned();
             move |source| NodeError::DataDirectory { operation, path, source }
         };
-        durable::create_private_directory(path).map_err(failed("create"))?;
+        jaco_durable::create_private_directory(path).map_err(failed("create"))?;
         let lock = OpenOptions::new()
             .create(true)
             .truncate(false)
@@ -180,8 +180,8 @@ impl DataDirectory {
         self.mark_returned()?;
         remove_directory(&self.raft())?;
         remove_directory(&self.node())?;
-        durable::flush_directory_of(&next)
-            .and_then(|()| durable::rename(&next, &self.node()))
+        jaco_durable::flush_directory_of(&next)
+            .and_then(|()| jaco_durable::rename(&next, &self.node()))
             .map_err(|source| NodeError::DataDirectory {
                 operation: "write to",
                 path: next,
@@ -194,9 +194,9 @@ impl DataDirectory {
     pub(crate) fn mark_returned(&self) -> Result<(), NodeError> {
         let agent = self.agent();
         let path = self.return_mark();
-        durable::create_private_directory(&agent)
-            .and_then(|()| durable::write_file(&path, 0o600, b""))
-            .and_then(|()| durable::flush_directory_of(&agent))
+        jaco_durable::create_private_directory(&agent)
+            .and_then(|()| jaco_durable::write_file(&path, 0o600, b""))
+            .and_then(|()| jaco_durable::flush_directory_of(&agent))
             .map_err(|source| NodeError::DataDirectory { operation: "write to", path, source })
     }
 
@@ -204,7 +204,7 @@ impl DataDirectory {
     /// remaining log for an interrupted creation of a cluster.
     pub(crate) fn delete_cluster_data(&self) -> Result<(), NodeError> {
         let mark = self.deletion_mark();
-        durable::write_file(&mark, 0o600, b"").map_err(deletion_error(&mark))?;
+        jaco_durable::write_file(&mark, 0o600, b"").map_err(deletion_error(&mark))?;
         self.continue_deletion()
     }
 
@@ -229,9 +229,9 @@ impl DataDirectory {
         for directory in directories {
             remove_directory(&directory)?;
         }
-        durable::flush_directory_of(&mark).map_err(deletion_error(&mark))?;
+        jaco_durable::flush_directory_of(&mark).map_err(deletion_error(&mark))?;
         fs::remove_file(&mark).map_err(deletion_error(&mark))?;
-        durable::flush_directory_of(&mark).map_err(deletion_error(&mark))
+        jaco_durable::flush_directory_of(&mark).map_err(deletion_error(&mark))
     }
 
     /// Returns the path of the mark that exists while the data of a cluster is being deleted.
@@ -248,8 +248,8 @@ fn member_path(directory: &Path) -> PathBuf {
 fn write_member(directory: &Path, member: &MemberFile) -> Result<(), NodeError> {
     let path = member_path(directory);
     let text = serde_json::to_vec(member).expect("a member has only strings and numbers");
-    durable::create_private_directory(directory)
-        .and_then(|()| durable::write_file(&path, 0o644, &text))
+    jaco_durable::create_private_directory(directory)
+        .and_then(|()| jaco_durable::write_file(&path, 0o644, &text))
         .map_err(|source| NodeError::DataDirectory { operation: "write to", path, source })
 }
 

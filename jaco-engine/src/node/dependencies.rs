@@ -7,10 +7,15 @@ use std::{
     sync::{Arc, Weak},
 };
 
+use jaco_control::{contents::ContentStore, control::AcmeOptions};
 use jaco_ingress::{CertStore, Limits};
 use jaco_net::{
     Bridges, EngineChains, Firewall,
     edge::{HostInterfaces, KernelInterfaces},
+};
+use jaco_raft::{
+    clock::Clock,
+    raft::{GrpcTransport, PeerTransport, RaftTiming},
 };
 use jaco_runtime::ContainerRuntime;
 use tokio::sync::watch;
@@ -24,12 +29,6 @@ use super::{
     network::{dns_zone::Naming, doctor::ManagedNetwork, mesh::Mesh, mesh_api::MeshController},
     sockets::NodeSockets,
     status::{ports::DaemonPorts, readiness::Readiness},
-};
-use crate::{
-    clock::Clock,
-    contents::ContentStore,
-    control::AcmeOptions,
-    raft::{GrpcTransport, PeerTransport, RaftTiming},
 };
 
 /// Configures how a node serves clients.

@@ -2,12 +2,13 @@
 
 use std::{io, net::SocketAddr, path::PathBuf};
 
-use jaco_api::{
+use jaco_control::rpc::SocketError;
+use jaco_model::{
     error::ApiError,
     model::{InvalidName, NodeName},
 };
-
-use crate::{pki::PkiError, rpc::SocketError, seal::SealError};
+use jaco_raft::pki::PkiError;
+use jaco_state::seal::SealError;
 
 /// An error that prevents the start of a node.
 ///
@@ -74,7 +75,7 @@ pub enum NodeError {
     },
     /// A certificate cannot be issued.
     #[error(transparent)]
-    Enrol(#[from] crate::enrol::EnrolError),
+    Enrol(#[from] jaco_raft::enrol::EnrolError),
     /// The private key of the mesh cannot be read or written.
     #[error(transparent)]
     MeshKey(#[from] jaco_net::mesh::KeyFileError),
@@ -89,13 +90,13 @@ pub enum NodeError {
     NoRuntime,
     /// The raft log cannot be opened.
     #[error("cannot open the raft log in the data directory")]
-    Storage(#[source] crate::raft::storage::StorageError),
+    Storage(#[source] jaco_raft::raft::storage::StorageError),
     /// This version cannot read the raft log of another one.
     #[error("this version of JACO cannot read the data of the node")]
-    Unreadable(#[source] crate::raft::RaftError),
+    Unreadable(#[source] jaco_raft::raft::RaftError),
     /// Raft cannot be started.
     #[error("cannot start raft")]
-    Raft(#[source] crate::raft::RaftError),
+    Raft(#[source] jaco_raft::raft::RaftError),
     /// The backup in the data directory cannot be restored.
     #[error("cannot restore the backup in the data directory")]
     Restore(#[from] super::restore::RestoreError),
@@ -110,7 +111,7 @@ pub enum NodeError {
 impl From<NodeError> for ApiError {
     fn from(error: NodeError) -> Self {
         use std::error::Error as _;
-        let mut api = Self::new(jaco_api::error::ErrorCode::Internal, error.to_string());
+        let mut api = Self::new(jaco_model::error::ErrorCode::Internal, error.to_string());
         let mut cause = error.source();
         while let Some(inner) = cause {
             let key = format!("cause{}", "'".repeat(api.details.len()));

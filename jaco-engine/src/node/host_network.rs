@@ -2,6 +2,7 @@
 
 use std::net::{Ipv6Addr, SocketAddr};
 
+use jaco_control::control::AcmeOptions;
 use jaco_ingress::Limits;
 use jaco_net::{
     Bridges, EngineChains, NetError, NftFirewall,
@@ -10,7 +11,6 @@ use jaco_net::{
 };
 
 use super::{Builder, EdgeOptions, IngressOptions, Mesh};
-use crate::control::AcmeOptions;
 
 /// File with the DNS servers of the host.
 const RESOLV_CONF: &str = "/etc/resolv.conf";

@@ -47,8 +47,10 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{Identity, NodeName};
 use jaco_client::Client;
+use jaco_control::rpc::Membership;
+use jaco_model::model::{Identity, NodeName};
+use jaco_state::scheduler::standby::Departure;
 use tokio::{sync::watch, task::JoinHandle};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -79,10 +81,9 @@ use self::{
     metrics::NodeObserver,
     sockets::NodeSockets,
 };
-pub use crate::mount_table::{MountTable, PathRestriction};
-use crate::{rpc::Membership, scheduler::standby::Departure};
+pub use jaco_control::mount_table::{MountTable, PathRestriction};
 // A builder takes these.
-pub use crate::{control::AcmeOptions, rpc::Peers};
+pub use jaco_control::{control::AcmeOptions, rpc::Peers};
 
 /// Maximum duration of a complete shutdown, after the requests of clients have ended.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
@@ -107,7 +108,7 @@ pub struct Node {
     departure: DepartureNotice,
     watchdog: Watchdog,
     #[cfg(any(test, feature = "testing"))]
-    pub(crate) containers: std::sync::Weak<dyn crate::rpc::Containers>,
+    pub(crate) containers: std::sync::Weak<dyn jaco_control::rpc::Containers>,
     _stop_when_dropped: DropGuard,
 }
 
@@ -196,7 +197,7 @@ impl Node {
     ///
     /// # Errors
     /// Fails if the node is shutting down.
-    pub async fn status(&self) -> Result<jaco_api::model::ClusterStatus, jaco_client::Error> {
+    pub async fn status(&self) -> Result<jaco_model::model::ClusterStatus, jaco_client::Error> {
         self.client.cluster_status().await
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::mount_table::MountTable;
+use jaco_control::mount_table::MountTable;
 
 /// Reads the current mounts of the host.
 pub(crate) type MountReader = Arc<dyn Fn() -> MountTable + Send + Sync>;

@@ -3,10 +3,13 @@
 use std::{collections::BTreeMap, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use futures::Stream;
-use jaco_api::{
+use jaco_control::rpc::{Api, Membership, Server};
+use jaco_model::{
     error::ApiError,
     model::{ClusterId, NodeId, NodeName},
 };
+use jaco_raft::raft::{RaftStatus, RaftStorage, storage::StorageError};
+use jaco_state::seal::Keyring;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     sync::watch,
@@ -27,11 +30,6 @@ use super::{
         tls_ports::{HeldPorts, PortReservation},
     },
     upgrades::version::VersionHold,
-};
-use crate::{
-    raft::{RaftStatus, RaftStorage, storage::StorageError},
-    rpc::{Api, Membership, Server},
-    seal::Keyring,
 };
 
 /// Id of a cluster's first node.

@@ -9,11 +9,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use http::{HeaderMap, StatusCode};
-use jaco_control::repos::NodeRepos;
+use jaco_control::{repos::NodeRepos, rpc::Membership};
 use jaco_ingress::proxy::WebhookReceiver;
 
 use super::{parts::NodeParts, tasks::BackgroundTasks};
-use crate::rpc::Membership;
 
 pub(super) fn start(node: &NodeParts, membership: &Arc<Membership>, background: &BackgroundTasks) {
     let repos = Arc::new(NodeRepos::new(

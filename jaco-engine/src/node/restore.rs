@@ -5,19 +5,19 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use jaco_api::model::NodeFacts;
 use jaco_backup::{BackupError, StagedRestore};
+use jaco_control::contents::ContentStore;
+use jaco_model::model::NodeFacts;
+use jaco_raft::raft::{self, Member, RaftError, RaftStorage};
+use jaco_state::{
+    restore::{RestoredHost, begin_incarnation},
+    seal::{DataKey, Keyring, SealError},
+    state::snapshot::{self, SnapshotError},
+};
 
 use super::{
     data_dir::{DataDirectory, MemberFile},
     error::NodeError,
-};
-use crate::{
-    contents::ContentStore,
-    raft::{self, Member, RaftError, RaftStorage},
-    restore::{RestoredHost, begin_incarnation},
-    seal::{DataKey, Keyring, SealError},
-    state::snapshot::{self, SnapshotError},
 };
 
 /// The reason why a cluster cannot be created from a backup.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::{FutureExt as _, future::BoxFuture};
+use jaco_control::rpc::{self, UnixSocket};
 use tokio::{net::UnixListener, sync::mpsc};
 
 use super::{
@@ -13,7 +14,6 @@ use super::{
     metrics::{self, MetricsListener, NodeObserver},
     supervisor::{NodeSupervisor, SupervisorRequest},
 };
-use crate::rpc::{self, UnixSocket};
 
 /// A node whose parts are built but not started.
 pub(super) struct AssembledNode {

@@ -3,17 +3,15 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_control::rpc::{ClusterInit, CreatedCluster, Joined, OwnUpgrade, UnixSocket};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Identity, Principal},
 };
+use jaco_raft::pki::JoinSecret;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::membership::MembershipController;
-use crate::{
-    pki::JoinSecret,
-    rpc::{ClusterInit, CreatedCluster, Joined, OwnUpgrade, UnixSocket},
-};
 
 /// A request to the [`NodeSupervisor`] to create, join or delete a cluster.
 pub(crate) enum SupervisorRequest {

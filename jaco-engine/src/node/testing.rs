@@ -7,12 +7,24 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use jaco_api::{
+use jaco_control::{
+    contents::ContentStore,
+    mount_table::MountTable,
+    rpc::{
+        Api, Containers, Doctor, JoinedPeers, LogSource, Membership, OwnMesh, OwnServing, Peers,
+        Server,
+    },
+};
+use jaco_ingress::Limits;
+use jaco_model::{
     model::{Identity, NodeName, Principal, Role},
     sync::LockExt as _,
 };
-use jaco_ingress::Limits;
 use jaco_net::NoFirewall;
+use jaco_raft::{
+    pki::{JoinSecret, NodeFiles},
+    raft::PeerServer,
+};
 use jaco_runtime::ContainerRuntime;
 use tokio::sync::watch;
 
@@ -22,16 +34,6 @@ use super::{
     ingress::served::NodeIngress,
     network::{doctor::NodeDoctor, mesh_api::NodeMesh},
     sockets::SocketStore,
-};
-use crate::{
-    contents::ContentStore,
-    mount_table::MountTable,
-    pki::{JoinSecret, NodeFiles},
-    raft::PeerServer,
-    rpc::{
-        Api, Containers, Doctor, JoinedPeers, LogSource, Membership, OwnMesh, OwnServing, Peers,
-        Server,
-    },
 };
 
 /// The part of an [`Api`] that reads and changes the host.

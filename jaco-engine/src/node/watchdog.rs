@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::sync::LockExt as _;
+use jaco_model::sync::LockExt as _;
 use tokio::sync::{mpsc, oneshot};
 
 /// Asks a loop for a sign of life. The response is the loop's deadline.

@@ -8,9 +8,14 @@ use std::{
 };
 
 use futures::{Stream, StreamExt as _};
-use jaco_api::sync::LockExt;
 use jaco_client::{Client, model::Domain};
+use jaco_control::{
+    control::open_certificate,
+    rpc::{self, Membership},
+};
 use jaco_ingress::tls::Resolver;
+use jaco_model::sync::LockExt;
+use jaco_raft::pki;
 use rustls::{
     ServerConfig,
     crypto::aws_lc_rs::default_provider,
@@ -25,11 +30,6 @@ use tokio::{
 };
 
 use super::status::ports::DaemonPorts;
-use crate::{
-    control::open_certificate,
-    durable, pki,
-    rpc::{self, Membership},
-};
 
 /// Provides TLS for a web interface, and clients for its users.
 #[derive(Debug, Clone)]
@@ -103,7 +103,7 @@ impl WebAccess {
         let new = rcgen::generate_simple_self_signed(["localhost".to_owned()])
             .map_err(io::Error::other)?;
         let pem = new.cert.pem() + &new.signing_key.serialize_pem();
-        durable::write_file(&self.certificate, 0o600, pem.as_bytes())?;
+        jaco_durable::write_file(&self.certificate, 0o600, pem.as_bytes())?;
         let path = self.certificate.display();
         tracing::info!(%path, "created a self-signed certificate for the web interface");
         parse_certificate(pem.as_bytes(), pem.as_bytes()).ok_or(io::ErrorKind::InvalidData.into())

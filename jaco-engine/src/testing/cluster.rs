@@ -10,12 +10,18 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use jaco_api::{
+use jaco_client::Client;
+use jaco_control::{
+    mount_table::MountTable,
+    rpc::{Containers, Membership, Peers, VolumeData},
+};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{self, Identity, NodeId, NodeName, Timestamp},
 };
-use jaco_client::Client;
+use jaco_raft::raft::{RaftStatus, RaftStorage, RaftTiming};
 use jaco_runtime::{ContainerRuntime, testing::FakeRuntime};
+use jaco_state::state::State;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
@@ -24,13 +30,7 @@ use super::{
     SimulatedClock, SimulatedDisk, SimulatedNetwork, TrafficSource,
     engine::{EngineChangeObserver, EngineLink, NoObserver},
 };
-use crate::{
-    Builder, Node, NodeConfig, NodeError,
-    mount_table::MountTable,
-    raft::{RaftStatus, RaftStorage, RaftTiming},
-    rpc::{Containers, Membership, Peers, VolumeData},
-    state::State,
-};
+use crate::{Builder, Node, NodeConfig, NodeError};
 
 /// Initial time of the simulated hosts.
 pub const EPOCH: Timestamp = Timestamp(1_800_000_000_000);

@@ -11,7 +11,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::model::{AssignedFile, DiskFault, ExecCommand, Timestamp};
+use jaco_model::model::{AssignedFile, DiskFault, ExecCommand, Timestamp};
 use jaco_runtime::{
     Capability, ContainerRuntime, RuntimeError,
     container::{

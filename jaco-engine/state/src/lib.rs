@@ -15,5 +15,3 @@ pub mod summary;
 pub mod testing;
 pub mod traffic;
 pub mod updates;
-
-use jaco_durable as durable;

@@ -7,29 +7,29 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_control::control::{
+    AcmeOptions, Issuer, Propose, ServedProtocols,
+    testing::{TermIssuer, name_directory},
+};
+use jaco_engine::testing::{
+    ManualClock,
+    builders::{Scenario, Stack, certificate, name},
+};
+use jaco_ingress::{
+    Certificate, MemoryCertStore, acme::AcmeClient, dns::PropagatedDns, testing::FakeDns,
+};
+use jaco_model::{
     error::ApiError,
     model::{
         CertificateSource, ChallengeKind, Domain, IssuancePhase, IssuanceProgress, Span,
         StoredCertificate, Timestamp,
     },
 };
-use jaco_engine::{
+use jaco_raft::watch::{StatePublisher, channel};
+use jaco_state::{
     command::{AdvanceIssuance, Command, KeepAccount, Outcome},
-    control::{
-        AcmeOptions, Issuer, Propose, ServedProtocols,
-        testing::{TermIssuer, name_directory},
-    },
     seal::{self, Keyring},
     state::Issuance,
-    testing::{
-        ManualClock,
-        builders::{Scenario, Stack, certificate, name},
-    },
-    watch::{StatePublisher, channel},
-};
-use jaco_ingress::{
-    Certificate, MemoryCertStore, acme::AcmeClient, dns::PropagatedDns, testing::FakeDns,
 };
 use jaco_test_machine::reserve_address;
 use rcgen::{CertificateParams, KeyPair};

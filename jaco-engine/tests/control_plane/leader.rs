@@ -9,28 +9,30 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_control::control::{
+    Control, ControlOptions, Group, LeaderTaskStatuses, Propose, Rekey, Sampler, Sessions,
+    TaskStatus, testing::LeaderTask,
+};
+use jaco_engine::testing::{
+    ManualClock,
+    world::{World, name, service},
+};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         AuditKind, Availability, DeploymentName, NodeCondition, NodeId, RaftRole,
         ServiceDefinition, Span, Timestamp,
     },
 };
-use jaco_engine::{
+use jaco_raft::{
     clock::Clock as _,
-    command::{Command, Outcome},
-    control::{
-        Control, ControlOptions, Group, LeaderTaskStatuses, Propose, Rekey, Sampler, Sessions,
-        TaskStatus, testing::LeaderTask,
-    },
     raft::{Member, MemberStatus, RaftStatus, voters::Change},
+    watch::{StatePublisher, channel},
+};
+use jaco_state::{
+    command::{Command, Outcome},
     scheduler::rebalance::{Load, Samples},
     state::State,
-    testing::{
-        ManualClock,
-        world::{World, name, service},
-    },
-    watch::{StatePublisher, channel},
 };
 use tokio::sync::watch;
 
@@ -359,8 +361,8 @@ async fn a_deployment_whose_batches_are_always_refused_is_planned_less_often() {
 }
 
 fn backup() -> ServiceDefinition {
-    let cron = Some(jaco_api::model::CronSchedule::new("* * * * *"));
-    let mode = jaco_api::model::Mode::Job;
+    let cron = Some(jaco_model::model::CronSchedule::new("* * * * *"));
+    let mode = jaco_model::model::Mode::Job;
     ServiceDefinition { cron, mode, ..service(1) }
 }
 
@@ -429,7 +431,7 @@ async fn a_block_is_free_again_once_every_member_has_confirmed() {
     let released = world.state().subnets().next().unwrap().released.unwrap();
     let rig = rig(world, Some(1));
     let tell = |index| {
-        let load = jaco_api::pb::NodeLoad { networks: Some(index), ..Default::default() };
+        let load = jaco_model::pb::NodeLoad { networks: Some(index), ..Default::default() };
         rig.sessions.heard(NodeId(1), load);
     };
     let releases = || {

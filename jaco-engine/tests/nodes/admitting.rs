@@ -1,11 +1,9 @@
 //! Tests which manifests are accepted from which callers, and the audit events about them.
 
 use futures::TryStreamExt as _;
-use jaco_api::{
-    manifest::{Source, check},
-    model::{AuditKind, Role},
-};
 use jaco_client::{Apply, AuditFilter, IssueToken};
+use jaco_manifest::{Source, check};
+use jaco_model::model::{AuditKind, Role};
 
 use super::{deploying::stack, remote::RemoteTestNode, *};
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use jaco_api::model::{AuditKind, NodeVersion};
+use jaco_model::model::{AuditKind, NodeVersion};
 
 use super::*;
 

@@ -8,13 +8,11 @@ use std::{
     time::SystemTime,
 };
 
-use jaco_api::model::{AuditKind, Digest, Role, Timestamp};
 use jaco_backup::{BackupArchive, BackupError, RecoveryKey, RecoverySecret};
 use jaco_client::{Apply, BackupOptions, IssueToken};
-use jaco_engine::{
-    backup::open_stopped,
-    state::{State, snapshot},
-};
+use jaco_engine::backup::open_stopped;
+use jaco_model::model::{AuditKind, Digest, Role, Timestamp};
+use jaco_state::state::{State, snapshot};
 
 use super::{
     cluster::{TestNode, archive, three_voters},

@@ -1,8 +1,8 @@
 //! Tests routes and imported certificates through the API of two nodes.
 
-use jaco_api::model::{CertificatePhase, Listener, NodeRoutes, RouteDetail, RouteMatch};
 use jaco_client::{Apply, ImportCert};
 use jaco_engine::node::IngressOptions;
+use jaco_model::model::{CertificatePhase, Listener, NodeRoutes, RouteDetail, RouteMatch};
 use jaco_test_machine::reserve_address;
 use rcgen::{CertificateParams, KeyPair};
 

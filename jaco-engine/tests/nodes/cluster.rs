@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use futures::TryStreamExt as _;
-use jaco_api::model::{Digest, NodeStatus, RaftRole, ReplicaState};
 use jaco_client::{Apply, NodeSummary};
+use jaco_model::model::{Digest, NodeStatus, RaftRole, ReplicaState};
 use jaco_runtime::ContainerRuntime as _;
 use jaco_test_machine::reserve_address;
 

@@ -1,8 +1,8 @@
 use futures::{StreamExt as _, TryStreamExt as _};
-use jaco_api::model::{Change, DeploymentName, DeploymentState, MountSource, ReplicaState};
 use jaco_client::{
     Apply, Goal, LogQuery, Manifest, StatusQuery, Wait, WaitResult, context::Environment,
 };
+use jaco_model::model::{Change, DeploymentName, DeploymentState, MountSource, ReplicaState};
 
 use super::*;
 

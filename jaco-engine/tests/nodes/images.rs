@@ -4,8 +4,8 @@ use std::io::Cursor;
 
 use bytes::Bytes;
 use futures::TryStreamExt as _;
-use jaco_api::model::{Digest, ReplicaState, StoredImage};
 use jaco_client::{Apply, PushedImage};
+use jaco_model::model::{Digest, ReplicaState, StoredImage};
 use jaco_runtime::{
     ContainerRuntime as _, RuntimeError,
     container::{ImageRef, TarSource},

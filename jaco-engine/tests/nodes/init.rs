@@ -1,4 +1,4 @@
-use jaco_api::model::NodeStatus;
+use jaco_model::model::NodeStatus;
 use jaco_net::testing::FakeFirewall;
 
 use super::*;

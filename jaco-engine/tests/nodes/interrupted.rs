@@ -1,10 +1,8 @@
 //! Tests the creation of a cluster that is interrupted after each of its steps.
 
-use jaco_api::model::Identity;
-use jaco_engine::{
-    node::testing::{InitStep, interrupt_init},
-    pki,
-};
+use jaco_engine::node::testing::{InitStep, interrupt_init};
+use jaco_model::model::Identity;
+use jaco_raft::pki;
 
 use super::*;
 

@@ -42,9 +42,9 @@ mod volumes;
 
 use std::{path::Path, sync::Arc, time::Duration};
 
-use jaco_api::error::ErrorCode;
 use jaco_client::{Client, Error};
 use jaco_engine::{Node, NodeConfig};
+use jaco_model::error::ErrorCode;
 use jaco_runtime::testing::FakeRuntime;
 use jaco_test_machine::reserve_address;
 

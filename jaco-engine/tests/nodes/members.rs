@@ -3,13 +3,13 @@
 use std::net::{IpAddr, SocketAddr};
 
 use futures::TryStreamExt as _;
-use jaco_api::model::{ExecCommand, NodeFacts, NodeStatus, RaftRole, ReplicaState, Timestamp};
 use jaco_client::{Apply, ExecEvent, ReplicaTarget};
-use jaco_engine::{
+use jaco_model::model::{ExecCommand, NodeFacts, NodeStatus, RaftRole, ReplicaState, Timestamp};
+use jaco_raft::{
     enrol::chained,
     pki::{Authority, Credentials, NodeFiles, NodeIdentity, PeerIdentity},
-    seal,
 };
+use jaco_state::seal;
 
 use super::{
     cluster::{TestNode, cluster, start_node, three_voters, wait_until_ready},

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use futures::StreamExt as _;
-use jaco_api::model::{AuditEvent, AuditKind, MeshKey, MeshKeyRotation, NodeName};
 use jaco_client::AuditFilter;
 use jaco_engine::node::Mesh;
+use jaco_model::model::{AuditEvent, AuditKind, MeshKey, MeshKeyRotation, NodeName};
 use jaco_net::{MeshDevice as _, PeerStatus, mesh::KeyFile, testing::FakeMesh};
 
 use super::*;

@@ -1,6 +1,6 @@
 //! Tests the doctor of a member.
 
-use jaco_api::model::{Check, FindingOutcome};
+use jaco_model::model::{Check, FindingOutcome};
 use jaco_net::testing::FakeFirewall;
 
 use super::*;

@@ -12,8 +12,8 @@ use axum::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use futures::TryStreamExt as _;
-use jaco_api::model::{AuditKind, FileKind, Role};
 use jaco_client::{Apply, AuditFilter, Goal, NewRegistryLogin, StatusQuery, Wait, WaitResult};
+use jaco_model::model::{AuditKind, FileKind, Role};
 use jaco_test_machine::reserve_address;
 use tokio::net::TcpListener;
 

@@ -2,13 +2,13 @@
 
 use std::{collections::BTreeMap, fs::File, net::SocketAddr, path::PathBuf};
 
-use jaco_api::model::{NodeStatus, Timestamp};
 use jaco_backup::{BackupArchive, RecoveryKey, RecoverySecret, RestoreOrder, StagedRestore};
 use jaco_client::{Apply, ForgetVolumeOptions, Goal, JoinToken, Wait, WaitResult};
 use jaco_engine::node::{
     IngressOptions,
     testing::{MemorySocketStore, interrupt_rejoin},
 };
+use jaco_model::model::{NodeStatus, Timestamp};
 use jaco_test_machine::reserve_address;
 use tokio::net::TcpStream;
 

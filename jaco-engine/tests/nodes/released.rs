@@ -2,12 +2,10 @@
 
 use std::fs;
 
-use jaco_api::model::{FileKind, FileSummary, ReplicaState, Timestamp};
 use jaco_client::{Apply, Goal, StatusQuery};
-use jaco_engine::{
-    pki::{Credentials, NodeFiles},
-    testing::SimulatedClock,
-};
+use jaco_engine::testing::SimulatedClock;
+use jaco_model::model::{FileKind, FileSummary, ReplicaState, Timestamp};
+use jaco_raft::pki::{Credentials, NodeFiles};
 
 use super::{
     deploying::{reach, shop},

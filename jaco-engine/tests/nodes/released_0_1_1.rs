@@ -3,10 +3,11 @@
 use std::fs::File;
 
 use flate2::read::GzDecoder;
-use jaco_api::model::{ReplicaState, Role, Timestamp};
 use jaco_backup::{BackupArchive, RecoverySecret, RestoreOrder, StagedRestore};
 use jaco_client::{Goal, StatusQuery};
-use jaco_engine::{node::check_data, seal::ROUTE_PASSWORD, testing::SimulatedClock};
+use jaco_engine::{node::check_data, testing::SimulatedClock};
+use jaco_model::model::{ReplicaState, Role, Timestamp};
+use jaco_state::seal::ROUTE_PASSWORD;
 
 use super::{
     deploying::{reach, shop},

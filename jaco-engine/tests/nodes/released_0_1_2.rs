@@ -9,13 +9,14 @@ use std::{
 
 use flate2::read::GzDecoder;
 use futures::TryStreamExt as _;
-use jaco_api::model::{
+use jaco_backup::{BackupArchive, RecoverySecret, RestoreOrder, StagedRestore};
+use jaco_client::{ExportOptions, Manifest, RestoreOptions, StatusQuery, VolumeBackupOptions};
+use jaco_control::rpc::open_channel;
+use jaco_engine::{node::check_data, testing::SimulatedClock};
+use jaco_model::model::{
     ContainerSpec, CopyId, CopyRole, Mount, NotificationKind, ReplicaId, ReplicaState, Role,
     ServiceName, Timestamp,
 };
-use jaco_backup::{BackupArchive, RecoverySecret, RestoreOrder, StagedRestore};
-use jaco_client::{ExportOptions, Manifest, RestoreOptions, StatusQuery, VolumeBackupOptions};
-use jaco_engine::{node::check_data, rpc::open_channel, testing::SimulatedClock};
 use jaco_runtime::{
     ContainerRuntime as _,
     container::{ContainerRequest, VolumeRequest, label},

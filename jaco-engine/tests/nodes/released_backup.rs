@@ -2,9 +2,9 @@
 
 use std::fs::{self, File};
 
-use jaco_api::model::{FileKind, Role};
 use jaco_backup::{BackupArchive, RecoveryKey, RecoverySecret, RestoreOrder, StagedRestore};
 use jaco_client::{Apply, Goal, IssueToken, SetFile};
+use jaco_model::model::{FileKind, Role};
 
 use super::{
     certs::self_signed,

@@ -1,5 +1,5 @@
-use jaco_api::model::{Identity, Role};
 use jaco_client::{Initialized, IssueToken, Trust};
+use jaco_model::model::{Identity, Role};
 use jaco_test_machine::reserve_address;
 
 use super::*;
@@ -101,8 +101,8 @@ async fn plaintext_and_unknown_authorities_are_refused() {
     let plain = tonic::transport::Endpoint::from_shared(address);
     let answer = async {
         let channel = plain.unwrap().connect().await.map_err(|e| e.to_string())?;
-        jaco_api::pb::cluster_client::ClusterClient::new(channel)
-            .status(jaco_api::pb::ClusterStatusRequest {})
+        jaco_model::pb::cluster_client::ClusterClient::new(channel)
+            .status(jaco_model::pb::ClusterStatusRequest {})
             .await
             .map_err(|e| e.to_string())
     };

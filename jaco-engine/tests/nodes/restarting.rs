@@ -5,9 +5,9 @@ use jaco_client::{Apply, Goal, StatusQuery, Trust};
 use jaco_engine::{
     NodeError,
     node::{IngressOptions, testing::MemorySocketStore},
-    raft::RaftStorage,
     testing::SimulatedDisk,
 };
+use jaco_raft::raft::RaftStorage;
 use jaco_runtime::{ContainerRuntime, Delegate, RuntimeError, container::Container};
 use jaco_test_machine::reserve_address;
 use tokio::{

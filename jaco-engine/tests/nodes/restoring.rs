@@ -6,10 +6,11 @@ use std::{
     time::SystemTime,
 };
 
-use jaco_api::model::{AuditKind, Timestamp};
 use jaco_backup::{BackupArchive, RecoveryKey, RecoverySecret, RestoreOrder, StagedRestore};
 use jaco_client::{Goal, Trust};
-use jaco_engine::{backup::BackupSource, contents::ContentStore};
+use jaco_control::contents::ContentStore;
+use jaco_engine::backup::BackupSource;
+use jaco_model::model::{AuditKind, Timestamp};
 
 use super::{
     deploying::{reach, shop, stack},

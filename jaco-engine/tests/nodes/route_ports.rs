@@ -2,8 +2,8 @@
 
 use std::sync::Mutex;
 
-use jaco_api::model::{Digest, RouteDefinition};
 use jaco_client::{Applied, Apply, ErrorSubcode, Goal, Notice};
+use jaco_model::model::{Digest, RouteDefinition};
 use jaco_runtime::{RuntimeError, testing::Op};
 
 use super::{

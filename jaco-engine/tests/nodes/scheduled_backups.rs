@@ -2,9 +2,9 @@
 
 use std::fs::{self, File};
 
-use jaco_api::model::Timestamp;
 use jaco_backup::{BackupArchive, RecoveryKey, RecoverySecret};
 use jaco_client::ScheduledBackup;
+use jaco_model::model::Timestamp;
 
 use super::{cluster::cluster, *};
 

@@ -3,8 +3,9 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use futures::FutureExt as _;
-use jaco_api::model::NodeCondition;
-use jaco_engine::{state::snapshot, testing::Cluster};
+use jaco_engine::testing::Cluster;
+use jaco_model::model::NodeCondition;
+use jaco_state::state::snapshot;
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_forms_survives_a_crash_and_holds_one_state() {

@@ -1,7 +1,7 @@
 //! Tests that the replicas of a deployment run the build that its tag stood for when it was applied.
 
-use jaco_api::model::{Digest, Role};
 use jaco_client::{Applied, Apply, Goal};
+use jaco_model::model::{Digest, Role};
 
 use super::{
     cluster::{TestNode, cluster, three_voters, wait_until_ready},

@@ -1,6 +1,6 @@
 use futures::TryStreamExt as _;
-use jaco_api::model::{DeploymentState, RunState};
 use jaco_client::{Apply, Goal, LogQuery, StatusQuery};
+use jaco_model::model::{DeploymentState, RunState};
 
 use super::{
     deploying::{reach, shop},

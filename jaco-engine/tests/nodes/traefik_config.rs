@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeMap, fs};
 
-use jaco_api::model::{AuditKind, OperatorAction, ProblemKind, Role};
 use jaco_backup::RecoveryKey;
 use jaco_client::{IssueToken, Manifest, TraefikConfig};
+use jaco_model::model::{AuditKind, OperatorAction, ProblemKind, Role};
 
 use super::{
     cluster::cluster,
@@ -49,7 +49,7 @@ fn stored_users(node: &Node) -> BTreeMap<String, String> {
     let membership = node.membership().unwrap();
     let state = membership.state.newest();
     let revision = state.active_revision(&shop()).unwrap();
-    let open = jaco_engine::admission::open_definition;
+    let open = jaco_control::admission::open_definition;
     let mut document = open(&state, &membership.keyring, &shop(), revision).unwrap();
     let users = document.routes.remove(0).options.basic_auth;
     users.into_iter().map(|(user, password)| (user, password.0)).collect()

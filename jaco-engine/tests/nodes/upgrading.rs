@@ -2,11 +2,11 @@
 
 use std::fs;
 
-use jaco_api::{
+use jaco_client::Release;
+use jaco_model::{
     build,
     model::{NodeUpgrade, NodeVersion, UpgradeMode, UpgradeOutcome},
 };
-use jaco_client::Release;
 use serde_json::{Value, json};
 
 use super::{cluster::cluster, *};

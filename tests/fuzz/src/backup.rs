@@ -2,8 +2,8 @@
 
 use std::io::Cursor;
 
-use jaco_api::error::ErrorCode;
 use jaco_backup::{BackupArchive, BackupError, RecoveryKey, check_archive, testing::frame_tar};
+use jaco_model::error::ErrorCode;
 
 /// Reads archives and recovery keys. The first byte selects the kind. Tar files get the frame of a backup here, because
 /// a fuzzer does not find its digest.

@@ -1,12 +1,13 @@
 //! Targets for the programs' configuration, and for tokens and names.
 
-use jaco_api::model::{
+use jaco_cli::dial::context::Contexts;
+use jaco_control::admission::bearer;
+use jaco_model::model::{
     AuditKind, BackupRecipient, ClusterId, DeploymentName, Digest, Identity, ImageName,
     NetworkName, NodeName, RegistryPath, ReplicaId, ServiceName, Settings, Span, Timestamp,
     VolumeName,
 };
-use jaco_cli::dial::context::Contexts;
-use jaco_engine::{admission::bearer, pki::JoinSecret};
+use jaco_raft::pki::JoinSecret;
 
 // `jacod` is a program without a library, so this includes the source file of its parser.
 #[allow(dead_code, reason = "only the parser is tested here")]

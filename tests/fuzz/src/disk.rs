@@ -1,9 +1,9 @@
 //! Targets for the data that a node reads from its disk and from other members.
 
-use jaco_engine::{
+use jaco_engine::testing::fuzzing;
+use jaco_state::{
     command::{decode, decode_outcome, encode, encode_outcome},
     state,
-    testing::fuzzing,
 };
 
 /// Decodes log entries and outcomes. Encoded values must be equal when they are decoded again.

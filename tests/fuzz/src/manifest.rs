@@ -2,13 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use jaco_api::{
-    manifest::{
-        self, Checked, Diagnostic, FileProblem, Files, ManifestFile, Severity, Source, render,
-        typed,
-    },
-    model::{ContainerSpec, ManifestDocument, NodeName, RouteDefinition},
+use jaco_manifest::{
+    Checked, Diagnostic, FileProblem, Files, ManifestFile, Severity, Source, render, typed,
 };
+use jaco_model::model::{ContainerSpec, ManifestDocument, NodeName, RouteDefinition};
 
 /// Separates the parts of an input.
 const PART_SEPARATOR: &str = "%%%%\n";
@@ -39,11 +36,11 @@ pub(crate) fn resolve(data: &[u8]) {
     let [jaco, compose, files @ ..] = parts.as_slice() else { return };
     let jaco = source("jaco.yaml", jaco);
     let compose = source("compose.yaml", compose);
-    match manifest::resolve(&jaco, &compose, &InputFiles(files)) {
+    match jaco_manifest::resolve(&jaco, &compose, &InputFiles(files)) {
         Ok(resolved) => {
             problems(&resolved.warnings, &[&jaco, &compose], true);
             let sent = source("compose.yaml", &resolved.compose);
-            let again = manifest::check(&source("jaco.yaml", &resolved.jaco), &sent);
+            let again = jaco_manifest::check(&source("jaco.yaml", &resolved.jaco), &sent);
             let Checked { document, .. } = again.unwrap_or_else(|found| {
                 panic!("what was sent is refused\n{}\n{}", sent.text, render(&found, false))
             });
@@ -59,9 +56,10 @@ pub(crate) fn check(data: &[u8]) {
     let (jaco, compose) = text.split_once(PART_SEPARATOR).unwrap_or(("deployment: shop\n", text));
     let jaco = source("jaco.yaml", jaco);
     let compose = source("compose.yaml", compose);
-    let unknown = manifest::unknown_hosts(&jaco, &BTreeSet::from([NodeName::new("a").unwrap()]));
+    let unknown =
+        jaco_manifest::unknown_hosts(&jaco, &BTreeSet::from([NodeName::new("a").unwrap()]));
     problems(&unknown, &[&jaco], unknown.is_empty());
-    match manifest::check(&jaco, &compose) {
+    match jaco_manifest::check(&jaco, &compose) {
         Ok(checked) => {
             problems(&checked.warnings, &[&jaco, &compose], true);
             check_round_trip(&checked.document);
@@ -82,7 +80,7 @@ pub(crate) fn jaco_yaml(data: &[u8]) {
         "services: {web: {image: a}, db: {image: b, networks: [back]}, job: {image: c, profiles: [x]}}\n\
          networks: {back: , front: }\n",
     );
-    match manifest::check(&jaco, &compose) {
+    match jaco_manifest::check(&jaco, &compose) {
         Ok(checked) => {
             problems(&checked.warnings, &[&jaco, &compose], true);
             check_round_trip(&checked.document);
@@ -128,7 +126,7 @@ fn check_round_trip(document: &ManifestDocument) {
         assert_eq!(&again, container);
         assert_eq!(again.digest(), container.digest());
     }
-    assert!(manifest::diff(Some(document), document, true).is_empty());
+    assert!(jaco_manifest::diff(Some(document), document, true).is_empty());
 }
 
 /// Checks that every problem has a message and a position inside its file, and that no control characters are printed.

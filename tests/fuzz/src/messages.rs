@@ -2,11 +2,8 @@
 
 use std::fmt::Debug;
 
-use jaco_api::{
-    error::ApiError,
-    manifest::{Diagnostic, Source},
-    model, pb,
-};
+use jaco_manifest::{Diagnostic, Source};
+use jaco_model::{error::ApiError, model, pb};
 use prost::Message;
 
 /// Decodes a message. The first byte selects its type.
@@ -60,7 +57,7 @@ fn apply(data: &[u8]) {
     let Ok(request) = pb::ApplyRequest::decode(data) else { return };
     let jaco = Source { name: request.jaco_name, text: request.jaco };
     let compose = Source { name: request.compose_name, text: request.compose };
-    match jaco_api::manifest::check(&jaco, &compose) {
+    match jaco_manifest::check(&jaco, &compose) {
         Ok(_) => {}
         Err(found) => assert!(!found.is_empty()),
     }

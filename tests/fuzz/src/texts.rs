@@ -2,7 +2,8 @@
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
-use jaco_api::{manifest::fuzzing, model::BackupTarget};
+use jaco_manifest::fuzzing;
+use jaco_model::model::BackupTarget;
 use jaco_registry::fuzzing::token_realm;
 
 fn variables() -> BTreeMap<String, String> {

@@ -5,14 +5,15 @@
 
 use std::{fs, path::PathBuf};
 
-use jaco_api::{error::ErrorCode, manifest::Severity, model, pb};
-use jaco_engine::{
+use jaco_engine::testing::{
+    builders::{Scenario, Stack, node, sealed, token},
+    fuzzing,
+};
+use jaco_manifest::Severity;
+use jaco_model::{error::ErrorCode, model, pb};
+use jaco_state::{
     command::{Outcome, decode, decode_outcome, encode, encode_outcome},
     state,
-    testing::{
-        builders::{Scenario, Stack, node, sealed, token},
-        fuzzing,
-    },
 };
 use prost::Message as _;
 
@@ -92,7 +93,7 @@ fn files_of_a_disk() {
 fn messages_of_the_api() {
     let seed =
         |name, kind: u8, message: &[u8]| seed("messages", name, &[&[kind], message].concat());
-    let diagnostic = jaco_api::manifest::Diagnostic {
+    let diagnostic = jaco_manifest::Diagnostic {
         severity: Severity::Error,
         code: ErrorCode::UnknownService,
         file: "jaco.yaml".into(),
@@ -104,7 +105,7 @@ fn messages_of_the_api() {
         message: "the service `wbe` is not defined".into(),
         hint: Some("did you mean `web`?".into()),
     };
-    let mut refused = jaco_api::error::ApiError::new(ErrorCode::UnknownService, "1 problem");
+    let mut refused = jaco_model::error::ApiError::new(ErrorCode::UnknownService, "1 problem");
     refused.diagnostics.push(diagnostic.clone());
     let route = model::RouteSpec {
         domain: "shop.example".into(),

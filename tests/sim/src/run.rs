@@ -3,7 +3,7 @@
 
 use std::{path::Path, time::Duration};
 
-use jaco_api::model::Timestamp;
+use jaco_model::model::Timestamp;
 
 use crate::{
     invariants::{Invariants, Violation},

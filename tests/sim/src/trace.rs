@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::hash::{FNV_START, fnv1a};
+use jaco_model::hash::{FNV_START, fnv1a};
 
 /// The number of lines for the report of a failure.
 const KEPT: usize = 60;

@@ -3,11 +3,11 @@
 use std::{collections::BTreeMap, pin::pin, sync::Mutex, time::Duration};
 
 use clap::Args;
-use jaco_api::{
+use jaco_client::{Changed, Client, Goal, StatusView, Wait};
+use jaco_model::{
     model::{DeploymentName, DeploymentState, ReplicaState, ReplicaStatus, ServiceName},
     sync::LockExt as _,
 };
-use jaco_client::{Changed, Client, Goal, StatusView, Wait};
 use serde::Serialize;
 use tokio::time::{Instant, interval_at};
 

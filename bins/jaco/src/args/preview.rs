@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use jaco_api::model::{DeploymentName, PreviewSpec};
 use jaco_client::{Client, Manifest, ResolvedManifest};
+use jaco_model::model::{DeploymentName, PreviewSpec};
 
 use super::complete;
 use crate::{cli::duration, commands::volume::follow::show_progress, error::Error, output::Output};

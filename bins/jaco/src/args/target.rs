@@ -2,8 +2,8 @@
 
 use std::{fmt, str::FromStr};
 
-use jaco_api::model::{DeploymentName, InvalidName, ReplicaId, ServiceName};
 use jaco_client::ReplicaTarget;
+use jaco_model::model::{DeploymentName, InvalidName, ReplicaId, ServiceName};
 
 /// A deployment or one of its services: `<deployment>[/<service>]`.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,15 +5,13 @@ mod plan;
 
 use std::collections::BTreeSet;
 
-pub(crate) use jaco_api::manifest::builds::list_image_users;
-use jaco_api::{
-    manifest::builds::{
-        BuildProblem, ImageBuild, choose_platform, list_buildable, list_builds, name_image,
-        share_images,
-    },
-    model::{StoredImage, runs_on},
-};
 use jaco_client::{Client, Manifest};
+pub(crate) use jaco_manifest::builds::list_image_users;
+use jaco_manifest::builds::{
+    BuildProblem, ImageBuild, choose_platform, list_buildable, list_builds, name_image,
+    share_images,
+};
+use jaco_model::model::{StoredImage, runs_on};
 
 pub(crate) use self::plan::{BuildOptions, BuildStage};
 use self::plan::{BuildPlan, plan};

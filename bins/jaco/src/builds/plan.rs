@@ -2,10 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::{
-    manifest::builds::{list_buildable, name_repository},
-    model::DeploymentStatus,
-};
+use jaco_manifest::builds::{list_buildable, name_repository};
+use jaco_model::model::DeploymentStatus;
 use serde_json::Value as Json;
 
 /// Number of hexadecimal digits in the tag of a built image.

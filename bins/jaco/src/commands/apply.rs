@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use jaco_api::model::units::span;
 use jaco_client::{Applied, Client, Diagnostic, Goal, Hazard, Manifest, ResolvedManifest};
+use jaco_model::model::units::span;
 
 use super::diff;
 use crate::{

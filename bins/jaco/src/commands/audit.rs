@@ -2,8 +2,8 @@
 
 use clap::Args;
 use futures::TryStreamExt as _;
-use jaco_api::model::{AuditRecord, AuditType, Identity};
 use jaco_client::{AuditQuery, Client};
+use jaco_model::model::{AuditRecord, AuditType, Identity};
 
 use crate::{
     args::time::read_range,

@@ -11,9 +11,9 @@ use std::{
 };
 
 use clap::{Args, ValueHint};
-use jaco_api::model::BackupRecipient;
 use jaco_backup::{BackupArchive, BackupError, OutputFile, RecoveryKey};
 use jaco_client::{ApiError, BackupOptions, Client, ErrorCode};
+use jaco_model::model::BackupRecipient;
 use serde::Serialize;
 
 use crate::{

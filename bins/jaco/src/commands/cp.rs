@@ -14,8 +14,8 @@ use std::{
 use bytes::Bytes;
 use clap::Args;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use jaco_api::model::{PathInfo, PathKind, ReplicaId};
 use jaco_client::{Client, ErrorCode};
+use jaco_model::model::{PathInfo, PathKind, ReplicaId};
 use tokio::{sync::mpsc, task::JoinHandle};
 
 use crate::{

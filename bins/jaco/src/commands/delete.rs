@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use jaco_api::model::{
+use jaco_client::{Client, Goal};
+use jaco_model::model::{
     CopyRole, DeploymentName, VolumeDetails, VolumeKind, VolumeOrigin, VolumeState, VolumeSummary,
     transferred_volume_name, volume_location,
 };
-use jaco_client::{Client, Goal};
 use serde::Serialize;
 
 use crate::{

@@ -2,8 +2,8 @@
 //! changes.
 
 use clap::Args;
-use jaco_api::model::{Change, Difference};
 use jaco_client::{Applied, Client, Hazard, Manifest};
+use jaco_model::model::{Change, Difference};
 
 use crate::{
     args::{hazards::format_option, images::ImageArgs},

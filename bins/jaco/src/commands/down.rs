@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use jaco_api::model::{DeploymentName, VolumeDetails, VolumeKind, VolumeOrigin};
 use jaco_client::{Client, ErrorCode};
+use jaco_model::model::{DeploymentName, VolumeDetails, VolumeKind, VolumeOrigin};
 use serde_json::Value;
 
 use super::{

@@ -2,8 +2,8 @@
 
 use clap::Args;
 use futures::{TryStreamExt as _, future::ready};
-use jaco_api::model::{ReplicaEvent, ReplicaState};
 use jaco_client::{Client, EventQuery};
+use jaco_model::model::{ReplicaEvent, ReplicaState};
 
 use crate::{
     args::{complete, target::Source, time::read_since},

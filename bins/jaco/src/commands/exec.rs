@@ -8,8 +8,8 @@ use std::{collections::BTreeMap, time::Duration};
 use bytes::BytesMut;
 use clap::Args;
 use futures::StreamExt as _;
-use jaco_api::model::{ExecCommand, Signal, TerminalSize};
 use jaco_client::{Client, Deaf, Exec, ExecEvent, ExecInput, ExecOutput};
+use jaco_model::model::{ExecCommand, Signal, TerminalSize};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _},
     signal::unix::{SignalKind, signal},

@@ -6,8 +6,8 @@ use std::{
 };
 
 use clap::{Args, Subcommand};
-use jaco_api::model::{FileKind, FileName, FileSummary, MAX_FILE_BYTES};
 use jaco_client::{Client, SetFile};
+use jaco_model::model::{FileKind, FileName, FileSummary, MAX_FILE_BYTES};
 use serde::Serialize;
 
 use crate::{

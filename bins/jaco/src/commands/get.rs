@@ -1,8 +1,8 @@
 //! Implements `jaco get …`, which lists resources of one kind or shows one in detail.
 
 use clap::{Args, Subcommand};
-use jaco_api::model::{DeploymentName, ReplicaId, ReplicaStatus, ServiceName};
 use jaco_client::{Client, StatusQuery};
+use jaco_model::model::{DeploymentName, ReplicaId, ReplicaStatus, ServiceName};
 
 use super::history;
 use crate::{

@@ -3,8 +3,8 @@
 mod changes;
 
 use clap::Args;
-use jaco_api::model::{DeploymentName, GitCommit, SafetyPoint};
 use jaco_client::{Client, RevisionSummary};
+use jaco_model::model::{DeploymentName, GitCommit, SafetyPoint};
 use serde::Serialize;
 
 use crate::{

@@ -4,8 +4,8 @@ use std::num::ParseIntError;
 
 use clap::Args;
 use futures::TryStreamExt as _;
-use jaco_api::model::ServiceName;
 use jaco_client::{Client, LogGap, LogLine, LogQuery};
+use jaco_model::model::ServiceName;
 use regex::Regex;
 
 use crate::{

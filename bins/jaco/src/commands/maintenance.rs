@@ -1,8 +1,8 @@
 //! Implements `jaco maintenance`.
 
 use clap::{Args, ValueEnum};
-use jaco_api::model::DeploymentName;
 use jaco_client::Client;
+use jaco_model::model::DeploymentName;
 use serde_json::json;
 
 use crate::{args::complete, error::Error, output::Output};

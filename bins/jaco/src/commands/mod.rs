@@ -53,8 +53,8 @@ pub mod version;
 pub mod volume;
 pub mod wait;
 
-use jaco_api::model::FileKind;
 use jaco_client::Client;
+use jaco_model::model::FileKind;
 
 use crate::{
     cli::{Command, GlobalArgs},

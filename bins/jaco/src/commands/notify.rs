@@ -2,8 +2,8 @@
 
 use base64::prelude::*;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
-use jaco_api::model::{NotificationChannel, NotificationFilter, NotificationKind as Kind};
 use jaco_client::{Client, StatusQuery};
+use jaco_model::model::{NotificationChannel, NotificationFilter, NotificationKind as Kind};
 use serde_json::json;
 
 use crate::{

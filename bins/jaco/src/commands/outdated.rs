@@ -1,8 +1,8 @@
 //! Implements `jaco outdated`, which lists the services whose tags point to newer images.
 
 use clap::Args;
-use jaco_api::model::{DeploymentUpdates, ImageUpdateState, units};
 use jaco_client::{Client, UpdateQuery};
+use jaco_model::model::{DeploymentUpdates, ImageUpdateState, units};
 
 use crate::{
     args::{complete, target::Target},

@@ -7,8 +7,8 @@ use std::{
 };
 
 use clap::Args;
-use jaco_api::error::{ApiError, ErrorCode};
 use jaco_client::{Client, ReplicaTarget, StatusQuery};
+use jaco_model::error::{ApiError, ErrorCode};
 use serde::Serialize;
 use tokio::{
     net::{TcpListener, TcpStream},

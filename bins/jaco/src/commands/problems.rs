@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use jaco_api::model::{ClusterProblem, DeploymentName, Timestamp};
 use jaco_client::{Client, ProblemQuery, ProblemReport};
+use jaco_model::model::{ClusterProblem, DeploymentName, Timestamp};
 use serde_json::json;
 
 use super::explain::print_section;

@@ -3,8 +3,8 @@
 mod drill;
 
 use clap::Args;
-use jaco_api::model::{BackupTarget, DeploymentName, ExpectedLoss, Exposure};
 use jaco_client::{Client, ProtectOptions};
+use jaco_model::model::{BackupTarget, DeploymentName, ExpectedLoss, Exposure};
 
 use super::volume::applications::{BackupRound, BackupScope};
 use crate::{

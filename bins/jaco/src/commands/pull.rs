@@ -2,8 +2,8 @@
 //! nothing.
 
 use clap::Args;
-use jaco_api::model::{Change, Difference, ServiceName};
 use jaco_client::Client;
+use jaco_model::model::{Change, Difference, ServiceName};
 
 use super::diff;
 use crate::{

@@ -1,8 +1,8 @@
 //! Implements `jaco registry …`.
 
 use clap::{Args, Subcommand};
-use jaco_api::model::RegistryPath;
 use jaco_client::{Client, NewRegistryLogin, RegistryLoginSet};
+use jaco_model::model::RegistryPath;
 use serde::Serialize;
 
 use crate::{

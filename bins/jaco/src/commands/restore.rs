@@ -11,13 +11,13 @@ use std::{
 };
 
 use clap::{Args, ValueHint};
-use jaco_api::{
-    build,
-    model::{BackupTarget, ClusterId, InvalidName, NodeName, Timestamp},
-};
 use jaco_backup::{
     BackupArchive, BackupError, RecoveryKey, RecoverySecret, RestoreOrder, StagedRestore,
     check_directory,
+};
+use jaco_model::{
+    build,
+    model::{BackupTarget, ClusterId, InvalidName, NodeName, Timestamp},
 };
 use serde::Serialize;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use jaco_api::model::{DeploymentName, DeploymentState};
 use jaco_client::{ApiError, Client, DataRollback, DataRollbackOptions, ErrorCode, Goal, Hazard};
+use jaco_model::model::{DeploymentName, DeploymentState};
 use tokio::time::{Instant, sleep};
 
 use crate::{

@@ -3,10 +3,10 @@
 use std::{collections::BTreeSet, convert::Infallible, io::IsTerminal as _, time::Duration};
 
 use clap::{ArgAction, Args, builder::BoolishValueParser};
-use jaco_api::model::{DeploymentName, ExecCommand, NodeName, ReplicaId, ServiceName};
 use jaco_client::{
     Client, ErrorCode, Hazard, ReplicaPlace, ReplicaTarget, ResolvedManifest, TaskOptions,
 };
+use jaco_model::model::{DeploymentName, ExecCommand, NodeName, ReplicaId, ServiceName};
 use serde::Serialize;
 
 use super::exec::{ProcessArgs, connect, terminal_size};

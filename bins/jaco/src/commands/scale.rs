@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, str::FromStr};
 
 use clap::Args;
-use jaco_api::model::{DeploymentName, ServiceName};
 use jaco_client::{Client, Goal, Hazard};
+use jaco_model::model::{DeploymentName, ServiceName};
 
 use crate::{
     args::{

@@ -3,7 +3,7 @@
 use std::{ops::RangeInclusive, path::PathBuf, time::Duration};
 
 use clap::{Args, ValueHint};
-use jaco_api::model::{UpgradeOutcome, UpgradeRecord};
+use jaco_model::model::{UpgradeOutcome, UpgradeRecord};
 use serde::Serialize;
 
 use crate::{
@@ -222,7 +222,7 @@ fn not_begun(error: &UpgradeError) -> Error {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use jaco_api::model::NodeVersion;
+    use jaco_model::model::NodeVersion;
 
     use super::*;
 

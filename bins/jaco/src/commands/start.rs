@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use jaco_api::model::{DeploymentName, DeploymentState, ServiceName};
 use jaco_client::{Client, Goal};
+use jaco_model::model::{DeploymentName, DeploymentState, ServiceName};
 
 use super::scale::scale;
 use crate::{

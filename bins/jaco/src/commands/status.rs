@@ -3,14 +3,14 @@
 use std::ops::ControlFlow;
 
 use clap::Args;
-use jaco_api::{
+use jaco_client::{Client, StatusQuery, StatusView};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         CertificateSummary, CopyRole, DeploymentStatus, EdgeStatus, ReplicaStatus, RepoStatus,
         VolumeCopy,
     },
 };
-use jaco_client::{Client, StatusQuery, StatusView};
 use serde::Serialize;
 
 use super::problems;

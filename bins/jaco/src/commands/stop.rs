@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use jaco_api::model::{DeploymentName, ReplicaId, ReplicaState, ReplicaStatus};
 use jaco_client::{Client, Goal};
+use jaco_model::model::{DeploymentName, ReplicaId, ReplicaState, ReplicaStatus};
 
 use super::scale::scale;
 use crate::{

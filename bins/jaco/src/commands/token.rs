@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
-use jaco_api::model::{Identity, OperatorToken, Role, Timestamp};
 use jaco_client::{Client, IssueToken};
+use jaco_model::model::{Identity, OperatorToken, Role, Timestamp};
 use serde::Serialize;
 
 use crate::{

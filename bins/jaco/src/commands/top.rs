@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use jaco_api::model::{NodeUsage, Pressure, ReplicaUsage, UsageHistory};
 use jaco_client::{Client, NodeTop, ReplicaTop, Top, UsageQuery};
+use jaco_model::model::{NodeUsage, Pressure, ReplicaUsage, UsageHistory};
 use tokio::time::Instant;
 
 use crate::{

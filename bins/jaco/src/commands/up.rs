@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use jaco_api::model::{DeploymentState, ServiceName};
 use jaco_client::{Client, Manifest};
+use jaco_model::model::{DeploymentState, ServiceName};
 use serde_json::Value as Json;
 
 use super::{

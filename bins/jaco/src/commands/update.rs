@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use jaco_api::model::{DeploymentName, DeploymentState, ImageUpdate, ImageUpdateState, units};
 use jaco_client::{Client, StartedUpdate, StatusQuery, UpdateOptions, UpdateQuery};
+use jaco_model::model::{DeploymentName, DeploymentState, ImageUpdate, ImageUpdateState, units};
 
 use super::apply::DEFAULT_WAIT;
 use crate::{

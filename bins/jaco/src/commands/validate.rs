@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
-use jaco_api::{
-    manifest::{self, Explanation, ManifestFile, Resolved, explain},
-    model::{BindAllowlist, ManifestDocument, MountSource, NetworkSpec, Password, RouteDefinition},
-};
 use jaco_client::{Manifest, TraefikConfig};
+use jaco_manifest::{Explanation, ManifestFile, Resolved, explain};
+use jaco_model::model::{
+    BindAllowlist, ManifestDocument, MountSource, NetworkSpec, Password, RouteDefinition,
+};
 
 use crate::{
     cli::Format,
@@ -60,7 +60,7 @@ pub fn run(args: &ValidateArgs, project: &ProjectArgs, out: &mut Output) -> Resu
             .result(&found, |out| out.text(&Printable::from_lines(&format_explanations(&found))));
     }
     if args.schema {
-        return out.text(&Printable::from_lines(&manifest::schema()));
+        return out.text(&Printable::from_lines(&jaco_manifest::schema()));
     }
     let path = args.jaco.clone().or_else(|| args.manifest.manifest.clone());
     let mut manifest =
@@ -181,7 +181,7 @@ fn format_explanations(all: &[Explanation]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::{TlsMode, TlsPassthrough};
+    use jaco_model::model::{TlsMode, TlsPassthrough};
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! Implements `jaco version`.
 
-use jaco_api::build;
+use jaco_model::build;
 use serde::Serialize;
 
 use crate::{error::Error, output::Output};

@@ -6,8 +6,8 @@
 
 use std::{fs, net::SocketAddr, path::PathBuf, time::Duration};
 
-use jaco_api::model::Digest;
 use jaco_client::{Builder, Client, Error, SshDestination, context::Contexts, write_private};
+use jaco_model::model::Digest;
 
 use super::{DialTarget, Environment};
 use crate::shown_warnings::is_own;

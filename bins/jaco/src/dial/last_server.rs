@@ -3,8 +3,8 @@
 
 use std::{fs, path::PathBuf, time::Duration};
 
-use jaco_api::model::Digest;
 use jaco_client::{SshDestination, context::Contexts, write_private};
+use jaco_model::model::Digest;
 
 use super::Environment;
 use crate::shown_warnings::is_own;

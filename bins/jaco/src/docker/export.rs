@@ -17,11 +17,11 @@ use std::{
 use base64::{Engine as _, prelude::BASE64_URL_SAFE};
 use http::{Method, Request, header};
 use indicatif::ProgressBar;
-use jaco_api::{
+use jaco_client::ImageLayers;
+use jaco_model::{
     model::{Digest, StoredImage, layers_in_config, parse_engine_digest},
     sync::LockExt as _,
 };
-use jaco_client::ImageLayers;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use tokio::{sync::Mutex, time::timeout};

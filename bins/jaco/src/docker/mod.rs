@@ -13,7 +13,7 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use jaco_api::model::{StoredImage, parse_engine_digest};
+use jaco_model::model::{StoredImage, parse_engine_digest};
 use serde::Deserialize;
 use tokio::io::AsyncWriteExt as _;
 

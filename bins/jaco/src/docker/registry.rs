@@ -22,7 +22,7 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use futures::TryStreamExt as _;
 use http::{Method, StatusCode, header};
 use indicatif::ProgressBar;
-use jaco_api::{
+use jaco_model::{
     model::{Digest, parse_engine_digest},
     sync::LockExt as _,
 };

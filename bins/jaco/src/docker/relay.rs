@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::Digest;
+use jaco_model::model::Digest;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpStream, tcp::OwnedReadHalf},

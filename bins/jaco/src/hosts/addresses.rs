@@ -10,8 +10,8 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{Node, NodeName, is_public_address};
 use jaco_client::{Client, SshDestination};
+use jaco_model::model::{Node, NodeName, is_public_address};
 use tokio::time::{Instant, sleep};
 
 use super::{CheckedHost, RootShell, facts::HostAddresses};

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt, net::IpAddr, path::Path};
 
-use jaco_api::model::ClusterStatus;
+use jaco_model::model::ClusterStatus;
 use serde::de::DeserializeOwned;
 
 use super::{

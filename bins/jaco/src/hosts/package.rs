@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_api::{
+use jaco_model::{
     build,
     model::{Digest, release_numbers},
 };

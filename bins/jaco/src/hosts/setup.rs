@@ -7,8 +7,8 @@ use std::{
 };
 
 use clap::Args;
-use jaco_api::model::{ClusterStatus, NodeName, is_public_address};
 use jaco_client::{Client, NodeGoal};
+use jaco_model::model::{ClusterStatus, NodeName, is_public_address};
 
 use super::{HostFacts, Package, Packages, RootShell, docker::DockerSetup};
 use crate::{

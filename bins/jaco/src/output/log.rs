@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// The program's own crates. Other libraries log too much to be useful.
-const OWN_CRATES: [&str; 3] = ["jaco_cli", "jaco_client", "jaco_api"];
+const OWN_CRATES: [&str; 2] = ["jaco_cli", "jaco_client"];
 
 /// Returns the log filter. The first of these decides: `--log-level`, `--verbose`, `JACO_LOG`, `warn`. If
 /// `JACO_LOG` is not a level, it is used as a filter for tracing.

@@ -20,8 +20,8 @@ use std::{
     },
 };
 
-use jaco_api::{
-    manifest::Diagnostic,
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     model::{DeploymentName, Timestamp},
     sync::LockExt as _,
 };
@@ -398,7 +398,7 @@ impl Output {
     }
 
     fn render(&self, warnings: &[Diagnostic]) -> Printable {
-        Printable::from_colored(jaco_api::manifest::render(warnings, self.stderr.color).trim_end())
+        Printable::from_colored(jaco_manifest::render(warnings, self.stderr.color).trim_end())
     }
 
     /// Prints the error of a command and returns its exit code. With `-o json` or `-o yaml`, the problems

@@ -6,7 +6,7 @@
 use std::fmt::{self, Write as _};
 
 use anstyle::Style;
-use jaco_api::model::is_deceptive;
+use jaco_model::model::is_deceptive;
 
 /// The sequence that ends all colours.
 const RESET: &str = "\u{1b}[0m";

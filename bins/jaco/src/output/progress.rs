@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
-use jaco_api::model::{DeploymentName, DeploymentState, ServiceName, ServiceStatus};
 use jaco_client::StatusView;
+use jaco_model::model::{DeploymentName, DeploymentState, ServiceName, ServiceStatus};
 
 use super::{Output, StderrWriter, style::upper};
 

@@ -1,8 +1,8 @@
 //! Defines colours and formats times, sizes and states.
 
 use anstyle::{AnsiColor, Style};
-use jaco_api::model::NodeVersion;
-pub use jaco_api::model::units::{age, bytes, span};
+use jaco_model::model::NodeVersion;
+pub use jaco_model::model::units::{age, bytes, span};
 use serde::Serialize;
 
 /// The style of the word before a warning.

@@ -1,7 +1,7 @@
 //! Builds tables with aligned columns and no lines. They are fitted to a terminal, but never when piped.
 
 use comfy_table::{Cell, Color, ColumnConstraint, Width, presets};
-use jaco_api::model::{NodeStatus, is_deceptive};
+use jaco_model::model::{NodeStatus, is_deceptive};
 
 use super::{
     Output, Printable,

@@ -6,7 +6,7 @@ mod names;
 use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
-use jaco_api::model::{DeploymentName, InvalidName};
+use jaco_model::model::{DeploymentName, InvalidName};
 
 pub use self::files::ManifestArgs;
 pub(crate) use self::names::{check_services, find_deployment};

@@ -2,8 +2,8 @@
 
 use std::{fmt::Display, str::FromStr};
 
-use jaco_api::model::{DeploymentName, DeploymentStatus, ServiceName};
 use jaco_client::{ApiError, Client, ErrorCode, StatusQuery};
+use jaco_model::model::{DeploymentName, DeploymentStatus, ServiceName};
 
 use super::ProjectArgs;
 use crate::{args::target::Target, error::Error};

@@ -1,10 +1,10 @@
 //! Shows the backups of volumes, and the volumes that lack protection.
 
-use jaco_api::model::{
+use jaco_client::{Client, ErrorCode};
+use jaco_model::model::{
     CopyConsistency, DeploymentName, Drill, OperatorAction, ProtectionGap, Timestamp, VolumeBackup,
     VolumeBackupList, VolumeBackupStatus, VolumeRef,
 };
-use jaco_client::{Client, ErrorCode};
 
 use crate::{
     error::Error,

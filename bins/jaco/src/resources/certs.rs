@@ -1,7 +1,7 @@
 //! Prints certificates: `jaco get certs`, `jaco cert list`, and the tables of other commands.
 
-use jaco_api::model::{CertificatePhase, CertificateSummary, Timestamp};
 use jaco_client::Client;
+use jaco_model::model::{CertificatePhase, CertificateSummary, Timestamp};
 
 use crate::{
     error::Error,

@@ -1,7 +1,7 @@
 //! Shows the copies of volumes.
 
-use jaco_api::model::{CopyConsistency, Timestamp, VolumeCopy, VolumeRef};
 use jaco_client::Client;
+use jaco_model::model::{CopyConsistency, Timestamp, VolumeCopy, VolumeRef};
 
 use crate::{
     error::Error,

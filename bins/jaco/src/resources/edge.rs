@@ -1,6 +1,6 @@
 //! Shows the floating address, the DNS records and the witnesses.
 
-use jaco_api::model::{EdgeStatus, NodeName, RaftRole, units};
+use jaco_model::model::{EdgeStatus, NodeName, RaftRole, units};
 
 use crate::output::{
     style::upper,

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::model::{
+use jaco_client::Client;
+use jaco_model::model::{
     DeploymentName, DrillResult, ExpectedLoss, Exposure, NodeCondition, ProtectionLimit,
     ProtectionStep, Timestamp, VolumeExposure, VolumeRef, VolumeState,
 };
-use jaco_client::Client;
 
 use crate::{
     error::Error,

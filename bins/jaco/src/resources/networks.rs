@@ -1,7 +1,7 @@
 //! Implements `jaco get networks`, which lists the networks with their services.
 
-use jaco_api::model::NodeName;
 use jaco_client::Client;
+use jaco_model::model::NodeName;
 
 use crate::{
     error::Error,

@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use jaco_api::model::PortSummary;
 use jaco_client::Client;
+use jaco_model::model::PortSummary;
 
 use crate::{
     error::Error,

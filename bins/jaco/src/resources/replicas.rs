@@ -1,10 +1,10 @@
 //! Builds the tables of deployments, services and replicas.
 
-use jaco_api::model::{
+use jaco_client::{ErrorCode, StatusView};
+use jaco_model::model::{
     DeploymentState, DeploymentStatus, ReplicaState, ReplicaStatus, RolloutPhase, RolloutStatus,
     ServiceName, ServiceStatus, Timestamp,
 };
-use jaco_client::{ErrorCode, StatusView};
 
 use crate::output::{
     Output,

@@ -1,6 +1,6 @@
 //! Shows Git repositories, and the commits that their deployments run.
 
-use jaco_api::model::{RepoStatus, StackState, StackStatus};
+use jaco_model::model::{RepoStatus, StackState, StackStatus};
 
 use crate::{
     error::Error,

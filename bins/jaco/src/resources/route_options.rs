@@ -1,6 +1,6 @@
 //! Formats the options of a route for one column of a table.
 
-use jaco_api::model::{Hidden, NO_ROUTE_TIMEOUT, RouteProtocol, RouteSettings, Stickiness};
+use jaco_model::model::{Hidden, NO_ROUTE_TIMEOUT, RouteProtocol, RouteSettings, Stickiness};
 
 /// Formats the options by their keys in the manifest. Returns an empty text without options. Of
 /// `basic_auth`, shows only the user names.
@@ -116,7 +116,7 @@ fn bytes(size: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::{CorsPolicy, RedirectSpec, RequestRate, Span};
+    use jaco_model::model::{CorsPolicy, RedirectSpec, RequestRate, Span};
 
     use super::*;
 

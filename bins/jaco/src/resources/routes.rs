@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use jaco_api::model::{
+use jaco_client::{Client, StatusQuery, StatusView};
+use jaco_model::model::{
     CertificatePhase, DeploymentName, Hidden, NodeRoutes, RouteDefinition, RouteDetail, RouteMatch,
     RouteSpec, ServedDomain, TlsMode,
 };
-use jaco_client::{Client, StatusQuery, StatusView};
 use serde::Serialize;
 
 use super::{certs, route_options};

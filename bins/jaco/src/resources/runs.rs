@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use jaco_api::{
+use jaco_client::{Client, StatusQuery, StatusView};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         Concurrency, DeploymentName, DeploymentStatus, RunState, RunStatus, ServiceName, Timestamp,
     },
 };
-use jaco_client::{Client, StatusQuery, StatusView};
 use serde::Serialize;
 
 use crate::{

@@ -1,7 +1,7 @@
 //! Shows the deleted data that nodes still have.
 
-use jaco_api::model::{Timestamp, VolumeCopy, VolumeRef};
 use jaco_client::Client;
+use jaco_model::model::{Timestamp, VolumeCopy, VolumeRef};
 
 use crate::{
     error::Error,

@@ -1,10 +1,10 @@
 //! Shows the images of services beside their tags, and safety points.
 
-use jaco_api::model::{
+use jaco_client::{Client, ErrorCode, UpdateQuery};
+use jaco_model::model::{
     DeploymentName, DeploymentUpdates, ImageUpdate, ImageUpdateState, SafetyPoint, shorten_digest,
     units,
 };
-use jaco_client::{Client, ErrorCode, UpdateQuery};
 
 use crate::{
     error::Error,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::model::{
+use jaco_model::model::{
     UsagePoint, UsageSeries,
     units::{bytes, number},
 };

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use jaco_api::model::{
+use jaco_client::{ApiError, Client, ErrorCode};
+use jaco_model::model::{
     Timestamp, VolumeDetails, VolumeKind, VolumeOrigin, VolumeState, VolumeUser,
 };
-use jaco_client::{ApiError, Client, ErrorCode};
 
 use super::{backups, copies, trash};
 use crate::{

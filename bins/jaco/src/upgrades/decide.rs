@@ -1,6 +1,6 @@
 //! Decides about an upgrade, and tells in one line what runs after it. Pure.
 
-use jaco_api::model::{NodeVersion, UpgradeOutcome, UpgradeRecord};
+use jaco_model::model::{NodeVersion, UpgradeOutcome, UpgradeRecord};
 
 use super::{
     error::UpgradeError,

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_api::error::ErrorCode;
+use jaco_model::error::ErrorCode;
 
 /// The reason why this host is not upgraded. Each text continues a line that says what runs now.
 #[derive(Debug, thiserror::Error)]

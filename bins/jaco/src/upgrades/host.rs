@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use jaco_api::model::NodeVersion;
+use jaco_model::model::NodeVersion;
 
 use super::error::UpgradeError;
 

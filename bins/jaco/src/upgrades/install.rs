@@ -16,7 +16,7 @@ use std::{
     time::SystemTime,
 };
 
-use jaco_api::model::NodeVersion;
+use jaco_model::model::NodeVersion;
 
 use super::{
     disk::{

@@ -6,8 +6,8 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{ClusterStatus, NodeName, NodeStatus, NodeVersion};
 use jaco_client::{Client, Error, ErrorCode, context::DaemonPaths};
+use jaco_model::model::{ClusterStatus, NodeName, NodeStatus, NodeVersion};
 use tokio::{
     signal::unix::{SignalKind, signal},
     time::timeout,
@@ -225,7 +225,7 @@ fn infer_not_ready(status: &ClusterStatus) -> Option<String> {
 mod tests {
     use std::{fs, os::unix::net::UnixListener};
 
-    use jaco_api::model::{MemberStatus, NodeId, RaftRole};
+    use jaco_model::model::{MemberStatus, NodeId, RaftRole};
 
     use super::*;
 

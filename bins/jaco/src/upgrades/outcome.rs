@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use jaco_api::model::{NodeVersion, Timestamp, UpgradeOutcome, UpgradeRecord};
+use jaco_model::model::{NodeVersion, Timestamp, UpgradeOutcome, UpgradeRecord};
 
 use super::{
     decide::describe,

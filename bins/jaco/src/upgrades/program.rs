@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::NodeVersion;
+use jaco_model::model::NodeVersion;
 use tokio::{process::Command, time::timeout};
 
 use super::{error::UpgradeError, install::PROGRAMS, version::parse_output};

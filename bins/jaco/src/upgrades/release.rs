@@ -6,7 +6,7 @@ use std::{
 };
 
 use flate2::read::GzDecoder;
-use jaco_api::model::Digest;
+use jaco_model::model::Digest;
 
 use super::{
     disk::{check_space, write_program},

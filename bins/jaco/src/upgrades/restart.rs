@@ -1,6 +1,6 @@
 //! Restarts the daemon, and waits until the installed version is ready.
 
-use jaco_api::model::NodeVersion;
+use jaco_model::model::NodeVersion;
 use tokio::time::Instant;
 
 use super::{

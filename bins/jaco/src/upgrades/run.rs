@@ -5,7 +5,7 @@
 
 use std::path::PathBuf;
 
-use jaco_api::model::{NodeVersion, UpgradeOutcome, UpgradeRecord};
+use jaco_model::model::{NodeVersion, UpgradeOutcome, UpgradeRecord};
 
 use super::{
     decide::{CandidateVersion, describe, permit, stays_held, version_to_hold},

@@ -8,8 +8,8 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{UpgradeOutcome, UpgradeRecord, release_numbers};
 use jaco_client::write_private;
+use jaco_model::model::{UpgradeOutcome, UpgradeRecord, release_numbers};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 

@@ -1,6 +1,6 @@
 //! Compares the versions of programs. Pure.
 
-use jaco_api::model::{NodeVersion, release_numbers};
+use jaco_model::model::{NodeVersion, release_numbers};
 
 /// Reads the output of `jaco --version`: `jaco 0.1.1 (ab12cd34ef56)`.
 pub(super) fn parse_output(output: &str) -> Option<NodeVersion> {

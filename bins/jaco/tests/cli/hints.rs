@@ -3,8 +3,8 @@
 use std::{fs, path::Path};
 
 use clap::{CommandFactory as _, error::ErrorKind};
-use jaco_api::{model::OperatorAction, pb};
 use jaco_cli::cli::Cli;
+use jaco_model::{model::OperatorAction, pb};
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 

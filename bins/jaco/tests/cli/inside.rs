@@ -9,17 +9,17 @@ use std::{
 
 use bytes::Bytes;
 use clap::Parser as _;
-use jaco_api::{
+use jaco_cli::{cli::Cli, commands, output::Output};
+use jaco_client::testing::{
+    FakeCluster,
+    pb::{self, exec_output::Output as CommandOutput},
+};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         DeploymentState, DeploymentStatus, Health, ReplicaState, ReplicaStatus, ServiceStatus,
         Timestamp,
     },
-};
-use jaco_cli::{cli::Cli, commands, output::Output};
-use jaco_client::testing::{
-    FakeCluster,
-    pb::{self, exec_output::Output as CommandOutput},
 };
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},

@@ -4,7 +4,7 @@
 
 use std::process::Command;
 
-use jaco_api::build::{COMMIT, VERSION};
+use jaco_model::build::{COMMIT, VERSION};
 
 #[test]
 fn whole_invocations() {

@@ -174,7 +174,7 @@ pub(super) fn read(
                 .value
                 .parse()
                 .ok()
-                .map(jaco_api::model::Span::to_std)
+                .map(jaco_model::model::Span::to_std)
                 .filter(|time| (1..=24 * 3600).contains(&time.as_secs()));
             time.ok_or_else(|| {
                 refuse("acme_dns", written, "must be a time from 1s to 24h".to_owned())

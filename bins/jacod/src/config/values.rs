@@ -7,7 +7,7 @@ use std::{
 };
 
 use ipnet::IpNet;
-use jaco_api::model::Span;
+use jaco_model::model::Span;
 use serde_saphyr::{Location, Spanned};
 
 use super::{ConfigError, ConfigPosition};
@@ -123,7 +123,7 @@ pub(super) fn parse_log_limit(text: &str) -> Result<Option<u64>, String> {
     if text == "engine" {
         return Ok(None);
     }
-    let bytes = jaco_api::model::units::parse_bytes(text).filter(|bytes| *bytes >= MIN_LOG_LIMIT);
+    let bytes = jaco_model::model::units::parse_bytes(text).filter(|bytes| *bytes >= MIN_LOG_LIMIT);
     bytes.map(Some).ok_or_else(|| "must be at least 64k, like 30m, or `engine`".to_owned())
 }
 
@@ -165,7 +165,7 @@ pub(super) fn parse_archive_size(text: &str) -> Result<u64, String> {
 }
 
 pub(super) fn parse_build_memory(text: &str) -> Result<u64, String> {
-    let bytes = jaco_api::model::units::parse_bytes(text).filter(|bytes| *bytes >= 64 << 20);
+    let bytes = jaco_model::model::units::parse_bytes(text).filter(|bytes| *bytes >= 64 << 20);
     bytes.ok_or_else(|| "must be at least 64m, like 2g".to_owned())
 }
 

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use jaco_api::sync::LockExt as _;
+use jaco_model::sync::LockExt as _;
 
 /// The size of the waiting lines above which new ones are dropped.
 const MAX_BATCH_BYTES: usize = 4 << 20;

@@ -2,7 +2,7 @@
 
 pub(super) mod schedule;
 
-use jaco_api::pb::*;
+use jaco_model::pb::*;
 use tonic::Request;
 
 use super::{

@@ -1,6 +1,6 @@
 //! Scheduled backups of the fake cluster.
 
-use jaco_api::pb::{BackupStatusRequest, BackupStatusResponse, backup_schedule_server};
+use jaco_model::pb::{BackupStatusRequest, BackupStatusResponse, backup_schedule_server};
 use tonic::Request;
 
 use crate::testing::{FakeCluster, services::Answer};

@@ -4,7 +4,7 @@ pub(super) mod registries;
 
 use std::io::Read as _;
 
-use jaco_api::pb::{image_piece::Piece, *};
+use jaco_model::pb::{image_piece::Piece, *};
 use tonic::{Request, Status, Streaming};
 
 use super::{

@@ -1,6 +1,6 @@
 //! Logins at registries of the fake cluster. It asks no registry.
 
-use jaco_api::{error::ErrorCode, pb::*};
+use jaco_model::{error::ErrorCode, pb::*};
 use tonic::Request;
 
 use crate::testing::{

@@ -2,17 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::{
+use jaco_manifest::{
+    Diagnostic, PathProposal, Severity, Source, StorageRequest,
+    typed::{self, CheckedManifest},
+};
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::{
-        self, Diagnostic, PathProposal, Severity, Source, StorageRequest,
-        typed::{self, CheckedManifest},
-    },
     model::{
         DeploymentDefinition, DeploymentName, Digest, Feature, PreviewSpec, Principal, Sealed,
         ServiceDefinition, ServiceName, Timestamp,
     },
     pb,
+};
+use jaco_state::{
+    command::{
+        ApplyDefinition, ApplyWithVolumes, Command, Outcome, SafetyRequest, bind_to_volumes,
+    },
+    seal::{self, Keyring},
+    state::{InactiveServices, State, VolumeRecord},
 };
 use prost::Message as _;
 
@@ -24,13 +31,6 @@ use super::{
     sealing, shared,
     traefik::open_traefik_config,
     volumes::{StorageChoice, without_kept_paths},
-};
-use crate::{
-    command::{
-        ApplyDefinition, ApplyWithVolumes, Command, Outcome, SafetyRequest, bind_to_volumes,
-    },
-    seal::{self, Keyring},
-    state::{InactiveServices, State, VolumeRecord},
 };
 
 /// A manifest that passed all checks.
@@ -146,7 +146,7 @@ impl<'a> RequestedManifest<'a> {
         };
 
         let members = state.servers().map(|n| n.name.clone()).collect();
-        let unknown = manifest::unknown_hosts(jaco, &members);
+        let unknown = jaco_manifest::unknown_hosts(jaco, &members);
         let (proposed, storage) =
             match typed::read_storage(jaco, compose, traefik_config.as_deref()) {
                 Ok(read) => read,

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::Timestamp,
 };

@@ -2,15 +2,12 @@
 
 use std::net::SocketAddr;
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{ClusterId, Identity, OperatorToken, Principal, Role, Timestamp},
 };
-
-use crate::{
-    pki::{PeerIdentity, same_digest, token_digest},
-    state::State,
-};
+use jaco_raft::pki::{PeerIdentity, same_digest, token_digest};
+use jaco_state::state::State;
 
 /// The client of a connection, as far as the transport identifies it.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,19 +1,19 @@
 //! Authorizes and validates changes of imported certificates.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{CertificateSource::Imported, Domain, Principal, StoredCertificate, Timestamp},
+};
+use jaco_state::{
+    command::{Command, DeleteCertificate, ImportCertificate, RetryIssuance},
+    seal::Keyring,
+    state::State,
 };
 use rustls_pki_types::{CertificateDer, pem::PemObject as _};
 use zeroize::Zeroizing;
 
 use super::permit_unlimited;
-use crate::{
-    command::{Command, DeleteCertificate, ImportCertificate, RetryIssuance},
-    control::{PemCertificate, open_certificate, seal_certificate},
-    seal::Keyring,
-    state::State,
-};
+use crate::control::{PemCertificate, open_certificate, seal_certificate};
 
 /// Maximum size of a chain and of a key: every node stores them.
 const MAX_PEM_BYTES: usize = 128 << 10;
@@ -105,15 +105,15 @@ fn extract_certificates(pem: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::Role;
+    use jaco_model::model::Role;
+    use jaco_raft::testing::builders::{Scenario, name};
+    use jaco_state::{
+        command::{Envelope, Outcome, encode},
+        seal,
+    };
     use rcgen::{CertificateParams, KeyPair};
 
     use super::*;
-    use crate::{
-        command::{Envelope, Outcome, encode},
-        seal,
-        testing::builders::{Scenario, name},
-    };
 
     const NOW: Timestamp = Timestamp(1_767_225_600_000);
 

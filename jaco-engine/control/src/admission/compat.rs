@@ -4,20 +4,20 @@
 
 use std::collections::BTreeSet;
 
-use jaco_api::{
+use jaco_manifest::{Diagnostic, Source};
+use jaco_model::{
     error::ApiError,
-    manifest::{Diagnostic, Source},
     model::{DeploymentName, Difference, ManifestDocument, Principal, Revision},
+};
+use jaco_state::{
+    command::{ApplyDeployment, Command},
+    seal::Keyring,
+    state::State,
 };
 
 use super::{
     AdmittedManifest, PathsOfNodes, TokenRequest, admit_manifest, describe_effects,
     open_definition, set_stopped,
-};
-use crate::{
-    command::{ApplyDeployment, Command},
-    seal::Keyring,
-    state::State,
 };
 
 /// The released form of [`AdmittedManifest`].

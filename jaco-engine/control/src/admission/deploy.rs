@@ -2,24 +2,24 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         ContainerSpec, Deployment, DeploymentDefinition, DeploymentName, DeploymentPhase,
         Placement, Principal, ProblemSubject, ServiceName,
     },
 };
-
-use super::{
-    OUTDATED_NODES_HINT, dumps, permit_change, rollback_target::previous_revision, sealing,
-};
-use crate::{
+use jaco_state::{
     command::{
         Command, DeleteDeployment, RestartDeployment, RollbackDeployment, ScaleDeployment,
         SetStopped, can_remove_left_volumes, has_left_volumes,
     },
     seal::{self, Keyring},
     state::{State, StoredRevision, StoredService},
+};
+
+use super::{
+    OUTDATED_NODES_HINT, dumps, permit_change, rollback_target::previous_revision, sealing,
 };
 
 /// Maximum number of replicas of one service.

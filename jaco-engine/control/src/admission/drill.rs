@@ -8,9 +8,9 @@ use std::{
     path::Path,
 };
 
-use jaco_api::{
+use jaco_manifest::typed::host_rights;
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::typed::host_rights,
     model::{
         BindAllowlist, ContainerSpec, DeploymentDefinition, DeploymentName, Digest, Drill,
         FILE_VOLUME_PREFIX, FailureAction, FileContent, FileSource, Mount, MountSource,
@@ -18,13 +18,13 @@ use jaco_api::{
         VolumeRef, VolumeSpec, file_volume_name, path_below, volume_location,
     },
 };
-
-use super::{apply::seal_containers, covers, open_definition};
-use crate::{
+use jaco_state::{
     command::{ApplyDefinition, ApplyWithVolumes, Command},
     seal::{self, Keyring},
     state::{State, is_host_path, unbind_from_paths},
 };
+
+use super::{apply::seal_containers, covers, open_definition};
 
 /// The time after which the copy is deleted even if its drill never ends.
 const LIFETIME: Span = Span::secs(2 * 86_400);

@@ -3,20 +3,20 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::Diagnostic,
     model::{
         ContainerLabels, ContainerSpec, DeploymentDefinition, DumpPreset, Feature, Hook,
         ServiceDefinition,
     },
 };
-
-use super::require_feature;
-use crate::{
+use jaco_state::{
     seal::Keyring,
     state::{State, StoredService},
 };
+
+use super::require_feature;
 
 /// Returns the container to store, and seals its commands into the schedule. The `active`
 /// service's container and ciphertext stay if nothing has changed.

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use jaco_api::model::{
+use jaco_model::model::{
     Change, DeploymentName, Difference, DifferenceSubject, Intent, Mode, Placement,
     ServiceDefinition, ServiceName, UpdateOrder,
 };
-
-use super::AdmittedManifest;
-use crate::{
+use jaco_state::{
     scheduler::{find_misplacement, stays_on_node},
     state::{State, StoredService},
 };
+
+use super::AdmittedManifest;
 
 /// Adds to each difference of a service how it affects the replicas, and which tags have moved. A service whose container
 /// changes only because of a network or volume gets a difference of its own.
@@ -152,13 +152,11 @@ fn replicas(count: u32) -> String {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::manifest::Source;
+    use jaco_manifest::Source;
+    use jaco_raft::testing::world::World;
 
     use super::*;
-    use crate::{
-        admission::tests::{apply_named, deployer, world},
-        testing::world::World,
-    };
+    use crate::admission::tests::{apply_named, deployer, world};
 
     /// Returns the effect of applying a compose file with a service `web`, and applies it.
     fn effect_of(world: &mut World, text: &str) -> Option<String> {

@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 
 use globset::Glob;
-use jaco_api::{
+use jaco_manifest::{Diagnostic, Source};
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::{self, Diagnostic, Source},
     model::{DeploymentDefinition, FileId, MAX_FILE_BYTES, Principal},
 };
-
-use super::permit_unlimited;
-use crate::{
+use jaco_state::{
     command::{Command, DeleteFile, SetFile},
     registry_login::registry_of,
     seal::{self, Keyring},
     state::State,
 };
+
+use super::permit_unlimited;
 
 /// Maximum number of globs that limit which deployments use a secret or config.
 const MAX_GLOBS: usize = 64;
@@ -90,7 +90,7 @@ pub(super) fn missing(
         state.file(id).is_none_or(|file| registry_of(id, &file.deployments).is_some())
     };
     let missing: BTreeSet<FileId> = used(document).filter(is_missing).cloned().collect();
-    if missing.is_empty() { Vec::new() } else { manifest::missing_files(compose, &missing) }
+    if missing.is_empty() { Vec::new() } else { jaco_manifest::missing_files(compose, &missing) }
 }
 
 fn used(document: &DeploymentDefinition) -> impl Iterator<Item = &FileId> {
@@ -99,13 +99,11 @@ fn used(document: &DeploymentDefinition) -> impl Iterator<Item = &FileId> {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::Role;
+    use jaco_model::model::Role;
+    use jaco_raft::testing::builders::{Scenario, name};
+    use jaco_state::command::{Envelope, Outcome};
 
     use super::*;
-    use crate::{
-        command::{Envelope, Outcome},
-        testing::builders::{Scenario, name},
-    };
 
     fn who(role: Role, globs: &[&str]) -> Principal {
         Principal {
@@ -135,7 +133,8 @@ mod tests {
         assert_eq!(s.run(limited), Outcome::Done);
         assert_eq!(s.state.file(&name("secret/db")).unwrap().version, 1);
         let second = set(&s, &keyring, b"two", &["shop"]).unwrap();
-        let sealed = crate::command::encode(&Envelope { command: second, ..s.log[0].1.clone() });
+        let sealed =
+            jaco_state::command::encode(&Envelope { command: second, ..s.log[0].1.clone() });
         assert!(!sealed.windows(3).any(|w| w == b"two"), "the log never holds a content");
     }
 

@@ -1,11 +1,8 @@
 //! Warns about applies and rollbacks after which an address admits more clients.
 
-use jaco_api::{
-    manifest::Diagnostic,
-    model::{DeploymentName, RouteDefinition},
-};
-
-use crate::{
+use jaco_manifest::Diagnostic;
+use jaco_model::model::{DeploymentName, RouteDefinition};
+use jaco_state::{
     command::{ApplyDefinition, Command},
     state::{State, WeakenedAddress, list_weakened_addresses},
 };

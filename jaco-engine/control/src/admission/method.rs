@@ -1,6 +1,6 @@
 //! Defines who may call each method of the API. A method that is not listed is refused.
 
-use jaco_api::model::Role;
+use jaco_model::model::Role;
 
 /// The identity that a method requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn every_method_has_a_rule_and_nothing_else_has_one() {
-        let all = methods(jaco_api::pb::DESCRIPTORS);
+        let all = methods(jaco_model::pb::DESCRIPTORS);
         assert!(all.len() > 20, "{all:?}");
         for path in &all {
             assert!(rule(path).is_some(), "{path} has no rule");
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn only_init_join_and_status_answer_before_there_is_a_cluster() {
-        let mut all = methods(jaco_api::pb::DESCRIPTORS);
+        let mut all = methods(jaco_model::pb::DESCRIPTORS);
         all.retain(|path| rule(path).unwrap().before_init);
         assert_eq!(
             all,
@@ -143,7 +143,7 @@ mod tests {
 
     #[test]
     fn internal_methods_are_for_members_only() {
-        for path in methods(jaco_api::pb::DESCRIPTORS) {
+        for path in methods(jaco_model::pb::DESCRIPTORS) {
             let internal = ["Internal", "Raft", "Relay"]
                 .iter()
                 .any(|service| path.starts_with(&format!("/jaco.v1.{service}/")));

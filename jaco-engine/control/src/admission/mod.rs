@@ -94,7 +94,7 @@ pub use volumes::{
 };
 pub(crate) use volumes::{Inventories, StorageFacts, find_rollback_hazards, list_archive};
 
-pub use crate::state::covers;
+pub use jaco_state::state::covers;
 
 /// The advice if some nodes are too old for a request. A node that can still return to an earlier version counts as that one.
 pub(crate) const OUTDATED_NODES_HINT: &str =

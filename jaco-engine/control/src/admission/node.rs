@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Availability, Feature, Node, Principal, Role, VolumeCopy, VolumeRef},
 };
-
-use super::{VisibleDeployments, permit_role, permit_unlimited};
-use crate::{
+use jaco_state::{
     command::{Command, LabelNode, SetAvailability},
     scheduler,
     state::State,
 };
+
+use super::{VisibleDeployments, permit_role, permit_unlimited};
 
 /// Maximum number of labels of a node.
 const MAX_LABELS: usize = 64;
@@ -197,10 +197,10 @@ pub fn label(
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::ServiceDefinition;
+    use jaco_model::model::ServiceDefinition;
+    use jaco_raft::testing::world::{World, name, service, stateful};
 
     use super::*;
-    use crate::testing::world::{World, name, service, stateful};
 
     fn admin() -> Principal {
         Principal {

@@ -5,20 +5,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::{
+use jaco_manifest::{Diagnostic, is_time_zone};
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::{Diagnostic, is_time_zone},
     model::{
         ContainerSpec, DeploymentDefinition, DeploymentName, Digest, MountSource, NodeName,
         ServiceDefinition, ServiceName, path_below, volume_location,
     },
 };
-
-use super::AdmittedManifest;
-use crate::{
+use jaco_state::{
     scheduler::filter::{PlacementRequirements, find_expulsion},
     state::State,
 };
+
+use super::AdmittedManifest;
 
 /// The requested paths that exist on each node. Nodes that did not answer are left out.
 pub type PathsOfNodes = BTreeMap<NodeName, BTreeSet<String>>;
@@ -166,13 +166,11 @@ fn keep_placement(
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::manifest::Source;
+    use jaco_manifest::Source;
+    use jaco_raft::testing::world::World;
 
     use super::*;
-    use crate::{
-        admission::tests::{apply_to, deployer},
-        testing::world::World,
-    };
+    use crate::admission::tests::{apply_to, deployer};
 
     const NODES: [&str; 3] = ["a", "b", "c"];
 

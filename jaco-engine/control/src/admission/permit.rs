@@ -1,11 +1,10 @@
 //! Checks the role of the caller and the deployments that it may change.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{DeploymentName, Principal, Role},
 };
-
-use crate::state::covers;
+use jaco_state::state::covers;
 
 /// Checks that the role of the caller is at least `least`.
 ///
@@ -67,7 +66,7 @@ pub(super) fn role_name(role: Role) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::Identity;
+    use jaco_model::model::Identity;
 
     use super::*;
 

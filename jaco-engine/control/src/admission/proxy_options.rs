@@ -2,14 +2,14 @@
 
 use std::fmt;
 
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     error::ApiError,
-    manifest::Diagnostic,
     model::{DeploymentDefinition, Feature, Password, RouteDefinition, RouteSettings},
 };
+use jaco_state::state::{State, has_guards_of};
 
 use super::shared::require_feature;
-use crate::state::{State, has_guards_of};
 
 const APPLY_AGAIN_HINT: &str = "finish the upgrade, and apply the deployment again";
 
@@ -141,16 +141,15 @@ fn is_guarded<P>(options: &RouteSettings<P>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::{error::ErrorCode, manifest::Source};
+    use jaco_manifest::Source;
+    use jaco_model::error::ErrorCode;
+    use jaco_raft::testing::world::World;
+    use jaco_state::seal::Keyring;
 
     use super::*;
-    use crate::{
-        admission::{
-            AdmittedManifest, admit_manifest,
-            tests::{deployer, world},
-        },
-        seal::Keyring,
-        testing::world::World,
+    use crate::admission::{
+        AdmittedManifest, admit_manifest,
+        tests::{deployer, world},
     };
 
     fn mixed_world() -> World {

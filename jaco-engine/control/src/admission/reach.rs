@@ -5,16 +5,14 @@
 
 use std::collections::BTreeSet;
 
-use jaco_api::{
-    manifest::{Diagnostic, deployment_name},
-    model::{
-        BoundPort, DeploymentDefinition, DeploymentName, DeploymentPhase, Feature, NetworkName,
-        NetworkSpec, Principal,
-    },
+use jaco_manifest::{Diagnostic, deployment_name};
+use jaco_model::model::{
+    BoundPort, DeploymentDefinition, DeploymentName, DeploymentPhase, Feature, NetworkName,
+    NetworkSpec, Principal,
 };
+use jaco_state::state::State;
 
 use super::{OUTDATED_NODES_HINT, covers, gate::is_protected};
-use crate::state::State;
 
 struct Reach<'a> {
     state: &'a State,

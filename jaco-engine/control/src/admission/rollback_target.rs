@@ -6,12 +6,11 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Deployment, RevisionOrigin, RolloutPhase},
 };
-
-use crate::state::{
+use jaco_state::state::{
     State, StoredRevision, StoredService, has_same_content, needed_revisions, was_rolled_back,
 };
 
@@ -81,14 +80,12 @@ fn has_failed(state: &State, deployment: &Deployment, number: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::ReplicaState;
+    use jaco_model::model::ReplicaState;
+    use jaco_raft::testing::world::{World, name, service};
+    use jaco_state::command::{Command, Outcome, ScaleDeployment};
 
     use super::*;
-    use crate::{
-        admission::{rollback, tests::deployer},
-        command::{Command, Outcome, ScaleDeployment},
-        testing::world::{World, name, service},
-    };
+    use crate::admission::{rollback, tests::deployer};
 
     /// Applies an image to `shop/web` and lets everything settle. The replicas of a broken image fail.
     fn apply(world: &mut World, image: &str, broken: &[&str]) {

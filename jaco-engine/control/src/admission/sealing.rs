@@ -3,15 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         DeploymentDefinition, Feature, NetworkName, NetworkSpec, Password, RouteDefinition, Sealed,
         VolumeName, VolumeSpec,
     },
 };
-
-use crate::{
+use jaco_state::{
     command::ApplyDefinition,
     seal::{self, Keyring, SealError},
     state::State,
@@ -139,19 +138,17 @@ pub(super) fn open_values<'a>(
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::{
-        manifest::Source,
-        model::{Principal, Role},
-    };
-
-    use super::*;
-    use crate::{
-        admission::{admit_manifest, open_definition},
+    use jaco_manifest::Source;
+    use jaco_model::model::{Principal, Role};
+    use jaco_raft::testing::builders::{Scenario, name};
+    use jaco_state::{
         command::{Envelope, Outcome, encode},
         state::snapshot,
         summary,
-        testing::builders::{Scenario, name},
     };
+
+    use super::*;
+    use crate::admission::{admit_manifest, open_definition};
 
     const COMPOSE: &str = "services: {web: {image: 'web:1'}}\n";
 

@@ -1,6 +1,6 @@
 //! Authorizes and validates changes of cluster-wide settings.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         AccessSettings, BackupSettings, BackupTarget, EdgeSettings, Feature, FileId, FileKind,
@@ -8,12 +8,12 @@ use jaco_api::{
         check_timezone,
     },
 };
-
-use super::{OUTDATED_NODES_HINT, permit_role, permit_unlimited};
-use crate::{
+use jaco_state::{
     command::{Command, SetSetting},
     state::{ServiceInForce, State},
 };
+
+use super::{OUTDATED_NODES_HINT, permit_role, permit_unlimited};
 
 /// The settings that lead neither to secrets nor to hosts. All others require an administrator
 /// without a limit.
@@ -186,17 +186,15 @@ fn check_schedule(
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::BackupRecipient;
+    use jaco_model::model::BackupRecipient;
+    use jaco_raft::testing::{
+        builders::sealed,
+        world::{World, name},
+    };
+    use jaco_state::command::SetFile;
 
     use super::*;
-    use crate::{
-        admission::tests::{deployer, world},
-        command::SetFile,
-        testing::{
-            builders::sealed,
-            world::{World, name},
-        },
-    };
+    use crate::admission::tests::{deployer, world};
 
     fn try_set(world: &mut World, key: &str, value: &str) -> Result<(), ErrorCode> {
         let admin = Principal { role: Role::Admin, ..deployer() };

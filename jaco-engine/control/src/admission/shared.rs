@@ -1,16 +1,16 @@
 //! Checks a manifest against other deployments: shared networks and routes.
 
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::Diagnostic,
     model::{
         AnonymousPolicies, DeploymentDefinition, FailoverPolicy, Feature, NetworkName,
         PasswordScheme, ServiceDefinition, UpdateRules,
     },
 };
+use jaco_state::state::State;
 
 use super::OUTDATED_NODES_HINT;
-use crate::state::State;
 
 /// Warns about services of a manifest that have the same name as another in a shared network.
 pub(super) fn find_duplicate_names(
@@ -159,7 +159,7 @@ pub(super) fn refuse_taken_routes(
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::manifest::Source;
+    use jaco_manifest::Source;
 
     use super::*;
     use crate::admission::tests::{apply_named, deployer, world};
@@ -214,7 +214,7 @@ mod tests {
             volumes: {data: {backup: {schedule: '@daily', timezone: Asia/Tokyo}}}\n";
         let jaco = Source { name: "jaco.yaml".to_owned(), text: jaco.to_owned() };
         let text = "services: {db: {image: 'db:1', volumes: ['data:/data']}}\nvolumes: {data: {}}";
-        let document = jaco_api::manifest::typed::read_storage(&jaco, &compose(text), None);
+        let document = jaco_manifest::typed::read_storage(&jaco, &compose(text), None);
         let document = document.unwrap().0.document;
 
         let mut world = world(&["a", "b"]);

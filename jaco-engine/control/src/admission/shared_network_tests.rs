@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use jaco_api::{
-    manifest::Source,
-    model::{Attachment, ContainerSpec, Digest, FileContent, NamedFile, NetworkName, NodeId},
+use jaco_manifest::Source;
+use jaco_model::model::{
+    Attachment, ContainerSpec, Digest, FileContent, NamedFile, NetworkName, NodeId,
 };
 use jaco_state::{
     assignment::{Documents, node_network_config},

@@ -2,17 +2,15 @@
 
 mod permits;
 
-use jaco_api::{
+use jaco_manifest::Source;
+use jaco_model::{
     error::ApiError,
-    manifest::Source,
     model::{Principal, Role},
 };
+use jaco_raft::testing::world::{World, name};
+use jaco_state::seal::Keyring;
 
 use super::{AdmittedManifest, admit_manifest};
-use crate::{
-    seal::Keyring,
-    testing::world::{World, name},
-};
 
 /// Returns a deployer that may give containers rights over the hosts.
 pub(crate) fn deployer() -> Principal {

@@ -1,16 +1,16 @@
 //! Authorizes and validates changes of operator tokens.
 
 use globset::Glob;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Digest, Identity, OperatorToken, Principal, Role, Span, Timestamp},
 };
-
-use super::{covers, permit_role};
-use crate::{
+use jaco_state::{
     command::{Command, IssueToken, RevokeToken},
     state::State,
 };
+
+use super::{covers, permit_role};
 
 /// Maximum number of deployment globs in a token.
 const MAX_GLOBS: usize = 64;

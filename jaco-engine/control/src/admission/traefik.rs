@@ -1,17 +1,17 @@
 //! Authorizes, validates and encrypts the setting `traefik_config`, and decrypts it for manifests.
 
-use jaco_api::{
+use jaco_manifest::{Diagnostic, typed};
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::{Diagnostic, typed},
     model::{Digest, Feature, Principal, Role},
 };
-
-use super::{OUTDATED_NODES_HINT, permit_role, permit_unlimited};
-use crate::{
+use jaco_state::{
     command::{Command, SetTraefikConfig},
     seal::{self, Keyring},
     state::{State, StoredTraefikConfig},
 };
+
+use super::{OUTDATED_NODES_HINT, permit_role, permit_unlimited};
 
 /// Maximum size of the text. Every apply with labels parses it.
 const MAX_CONFIG_BYTES: usize = 256 << 10;
@@ -126,7 +126,7 @@ pub(crate) fn warn_about_outdated_routes(state: &State, command: &Command) -> Op
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::manifest::Source;
+    use jaco_manifest::Source;
 
     use super::*;
     use crate::admission::{

@@ -4,13 +4,12 @@
 //! everything else that belongs to the whole cluster are visible to every caller.
 
 use globset::{Glob, GlobMatcher};
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{AuditEvent, AuditKind, DeploymentName, Principal, Protocol, Role},
     pb,
 };
-
-use crate::state::State;
+use jaco_state::state::State;
 
 /// The deployments that a caller may see.
 #[derive(Debug, Clone, Default)]
@@ -110,7 +109,8 @@ pub fn permit_read(who: &Principal, deployment: &DeploymentName) -> Result<(), A
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{admission::tests::deployer, testing::world::name};
+    use crate::admission::tests::deployer;
+    use jaco_raft::testing::world::name;
 
     #[test]
     fn a_limited_caller_sees_what_it_may_change_and_an_administrator_everything() {

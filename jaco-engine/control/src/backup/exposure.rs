@@ -1,15 +1,15 @@
 //! Says what is lost of the cluster's own state if one node dies now, and if all do. Pure.
 
-use jaco_api::{
+use jaco_model::{
     model::{
         BackupTarget, ClusterExposure, ExpectedLoss, ProtectionStep, RecoveryPoint, RecoverySource,
         Timestamp,
     },
     pb::ScheduledBackup,
 };
+use jaco_state::state::State;
 
 use super::schedule::last_backup;
-use crate::state::State;
 
 fn is_outside(backup: &ScheduledBackup) -> bool {
     backup.on_network || backup.location.contains("://")

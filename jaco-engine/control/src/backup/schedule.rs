@@ -5,12 +5,11 @@
 
 use std::time::Duration;
 
-use jaco_api::{
+use jaco_model::{
     model::{AuditEvent, AuditKind, BackupSettings, ClusterId, CronSchedule, Timestamp, Timetable},
     pb::ScheduledBackup,
 };
-
-use crate::{
+use jaco_state::{
     command::RecordAudit,
     state::{State, payload},
 };
@@ -157,13 +156,11 @@ fn is_backup_of(cluster: ClusterId, file: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::Span;
+    use jaco_model::model::Span;
+    use jaco_raft::testing::world::World;
+    use jaco_state::command::{Command, SetSetting};
 
     use super::*;
-    use crate::{
-        command::{Command, SetSetting},
-        testing::world::World,
-    };
 
     const MINUTE: u64 = 60_000;
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use jaco_api::model::{Digest, Intent, NodeId};
+use jaco_model::model::{Digest, Intent, NodeId};
+use jaco_state::state::State;
 
 use super::{copies, holders};
-use crate::state::State;
 
 /// The contents in the newest state, from the view of one node.
 #[derive(Debug, Default, PartialEq, Eq)]

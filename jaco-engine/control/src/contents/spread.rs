@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
-use jaco_api::model::{Digest, NodeId};
+use jaco_model::model::{Digest, NodeId};
 
 /// Returns how many of the voters hold a content. After the loss of any minority, at least one of them is left.
 pub(crate) fn copies(voters: usize) -> usize {

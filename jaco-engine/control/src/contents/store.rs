@@ -8,18 +8,14 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Digest, Identity, Sealed},
     sync::LockExt as _,
 };
+use jaco_state::seal::{self, Keyring, SealError};
 use tokio::sync::watch;
 use zeroize::Zeroizing;
-
-use crate::{
-    durable,
-    seal::{self, Keyring, SealError},
-};
 
 /// Bytes before the sealed archive: the id of its data key.
 const KEY_ID_BYTES: usize = 4;
@@ -147,8 +143,8 @@ impl ContentStore {
     /// Stores an encrypted archive, such as one of a backup. Its data key must be in the keyring when it is read.
     pub fn put_sealed(&self, content: &Digest, sealed: &[u8]) -> io::Result<()> {
         let _guard = self.write_lock.lock_anyway();
-        durable::create_private_directory(&self.directory)?;
-        durable::write_file(&self.path(content), 0o600, sealed)
+        jaco_durable::create_private_directory(&self.directory)?;
+        jaco_durable::write_file(&self.path(content), 0o600, sealed)
     }
 
     /// Deletes the contents that are not needed and have not been used for `idle`.

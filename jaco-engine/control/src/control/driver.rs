@@ -6,17 +6,16 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use jaco_api::{error::ApiError, model::Timestamp};
+use jaco_model::{error::ApiError, model::Timestamp};
+use jaco_raft::{
+    clock::Clock,
+    retry::Backoff,
+    watch::{Closed, StateWatch},
+};
+use jaco_state::state::State;
 use tokio::{
     sync::watch,
     time::{Instant, timeout_at},
-};
-
-use crate::{
-    clock::Clock,
-    retry::Backoff,
-    state::State,
-    watch::{Closed, StateWatch},
 };
 
 /// Quiet that ends a burst of changes.

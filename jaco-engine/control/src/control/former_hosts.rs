@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{
+use jaco_model::{
     model::{NodeId, Timestamp},
     sync::LockExt as _,
 };

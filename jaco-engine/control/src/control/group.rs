@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{BackupSettings, DeploymentName, NodeId, VolumeBackupList},
     pb,
 };
+use jaco_raft::raft::{Peer, PeerQuery, Raft, RaftStatus, voters::Change};
 use tokio::time::Instant;
-
-use crate::raft::{Peer, PeerQuery, Raft, RaftStatus, voters::Change};
 
 /// Maximum time for a node of the former cluster to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);

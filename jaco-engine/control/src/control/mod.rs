@@ -24,14 +24,13 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use jaco_api::{
+use jaco_model::{
     model::{NodeId, NodeName},
     sync::LockExt as _,
 };
+use jaco_raft::{clock::Clock, watch::StateWatch};
 use tokio::{sync::watch, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
-
-use crate::{clock::Clock, watch::StateWatch};
 
 pub use certificates::{AcmeOptions, Issuer, ServedProtocols};
 pub use certificates::{PemCertificate, open_certificate, seal_certificate};

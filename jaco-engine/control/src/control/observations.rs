@@ -5,19 +5,18 @@
 
 use std::sync::Mutex;
 
-use jaco_api::{
+use jaco_model::{
     model::{Digest, NodeId, Timestamp},
     pb,
     sync::LockExt,
 };
-use jaco_state::traffic::{RequestTrials, TrafficHistory};
-use tokio::time::Instant;
-
-use crate::{
+use jaco_state::{
     command::ProblemChange,
     state::{State, StateDigest},
     summary::problems::{ClockHistory, DigestHistory},
+    traffic::{RequestTrials, TrafficHistory},
 };
+use tokio::time::Instant;
 
 /// The recent reports of all nodes.
 #[derive(Debug)]

@@ -1,15 +1,12 @@
 //! The trait for writes, so that tests can count proposals without raft.
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::{Actor, NodeName},
 };
-
-use crate::{
-    command::{Command, Outcome},
-    submit::Submitter,
-};
+use jaco_raft::submit::Submitter;
+use jaco_state::command::{Command, Outcome};
 
 /// Writes the commands of the leader's tasks.
 #[async_trait]

@@ -1,7 +1,8 @@
 //! The trait for the load of nodes and replicas: from their heartbeats, or from a test.
 
+use jaco_state::scheduler::rebalance::{Load, Samples};
+
 use super::Sessions;
-use crate::scheduler::rebalance::{Load, Samples};
 
 /// Provides the load of nodes and replicas for the leader's tasks.
 pub trait Sampler: Send + Sync + 'static {
@@ -26,7 +27,7 @@ impl Sampler for Sessions {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::{model::NodeId, pb};
+    use jaco_model::{model::NodeId, pb};
 
     use super::*;
 

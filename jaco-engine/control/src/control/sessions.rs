@@ -11,7 +11,7 @@ use std::{
 };
 
 use super::observations::NodeObservations;
-use jaco_api::{model::NodeId, pb, sync::LockExt as _};
+use jaco_model::{model::NodeId, pb, sync::LockExt as _};
 use tokio::time::Instant;
 
 /// Interval of a node's heartbeats.

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::{NodeId, Timestamp},
 };
+use jaco_raft::clock::Clock;
+use jaco_state::state::State;
 use tokio::time::Instant;
 
 use super::{
@@ -14,7 +16,6 @@ use super::{
     former_hosts::FormerHosts,
     tasks::{CronTask, Rebalance, Schedule},
 };
-use crate::{clock::Clock, state::State};
 
 pub use super::certificates::testing::{TermIssuer, name_directory};
 

@@ -2,13 +2,11 @@
 
 use std::{fs, io, path::PathBuf, sync::Mutex};
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{BuildLog, DeploymentName, GitCommit, Timestamp},
     sync::LockExt as _,
 };
-
-use crate::durable;
 
 const MAX_LINES: usize = 2_000;
 const MAX_FILES: usize = 100;
@@ -49,7 +47,7 @@ impl BuildLogs {
         now: Timestamp,
     ) -> BuildLogWriter<'_> {
         // At the end of the build, the node may have left its cluster and deleted the directory.
-        if let Err(error) = durable::create_private_directory(&self.directory) {
+        if let Err(error) = jaco_durable::create_private_directory(&self.directory) {
             tracing::warn!(%error, "cannot create the directory for build logs");
         }
 
@@ -81,7 +79,7 @@ impl BuildLogs {
     }
 
     fn store(&self, build: &RunningBuild) -> io::Result<()> {
-        durable::write_file(
+        jaco_durable::write_file(
             &self.locate(&build.deployment),
             0o600,
             &serde_json::to_vec(&build.log)?,

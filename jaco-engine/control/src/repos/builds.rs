@@ -7,15 +7,19 @@ use std::{
 };
 
 use futures::{FutureExt as _, future::BoxFuture};
-use jaco_api::{
+use jaco_git::{BuildCredentials, BuildJob, run_blocking};
+use jaco_manifest::builds::{ImageBuild, choose_platform, list_builds, name_image};
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
-    manifest::builds::{ImageBuild, choose_platform, list_builds, name_image},
     model::{Node, Principal, RepoName, StoredImage, repo_not_found, runs_on},
     pb::{self, relay_client::RelayClient},
 };
-use jaco_git::{BuildCredentials, BuildJob, run_blocking};
-use jaco_state::repos::can_build;
+use jaco_state::{
+    registry_login::{LoginSecret, logins},
+    repos::can_build,
+    state::State,
+};
 
 use super::{
     NodeRepos,
@@ -24,9 +28,7 @@ use super::{
 };
 use crate::{
     admission::repos::{RepoConfig, create_principal, unreadable},
-    registry_login::{LoginSecret, logins},
     rpc::relayed,
-    state::State,
 };
 
 /// The detail of the error for a commit that is no longer the newest of its branch.

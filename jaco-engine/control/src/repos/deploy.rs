@@ -1,21 +1,23 @@
 //! Builds and applies one stack of a commit, and records the result.
 
 use futures::FutureExt as _;
-use jaco_api::{
+use jaco_client::{Client, Error, ResolvedManifest};
+use jaco_manifest::builds::share_images;
+use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
-    manifest::builds::share_images,
     model::{DeploymentName, Principal},
     pb,
 };
-use jaco_client::{Client, Error, ResolvedManifest};
-use jaco_state::repos::choose_builder;
+use jaco_state::{
+    command::{CommitSource, SyncStep},
+    repos::choose_builder,
+    state::{CommitApproval, RefusalKind, StackKey, StackProgress, StackRecord},
+};
 
 use super::{messages::describe_error, pass::SyncPass, stacks::StackManifest};
 use crate::{
     admission::repos::{CommitApply, create_principal},
-    command::{CommitSource, SyncStep},
     rpc::{Delegation, is_on_any_node},
-    state::{CommitApproval, RefusalKind, StackKey, StackProgress, StackRecord},
 };
 
 const MAX_WARNINGS: usize = 5;

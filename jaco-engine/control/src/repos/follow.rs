@@ -3,14 +3,15 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
-use jaco_api::{model::RepoName, sync::LockExt as _};
+use jaco_model::{model::RepoName, sync::LockExt as _};
+use jaco_raft::retry::Backoff;
+use jaco_state::state::State;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
     NodeRepos,
     pass::{PollHistory, SyncPass},
 };
-use crate::{retry::Backoff, state::State};
 
 /// The shortest time between two polls, however many webhooks arrive.
 const MIN_PAUSE: Duration = Duration::from_millis(500);

@@ -2,13 +2,13 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use jaco_api::{
-    error::{ApiError, ErrorCode},
-    manifest::{Diagnostic, Severity, read_env_texts},
-    model::is_deceptive,
-};
 use jaco_client::{Error, ManifestError};
 use jaco_git::CommitFiles;
+use jaco_manifest::{Diagnostic, Severity, read_env_texts};
+use jaco_model::{
+    error::{ApiError, ErrorCode},
+    model::is_deceptive,
+};
 
 const MAX_MESSAGE_CHARS: usize = 600;
 const MAX_LISTED_ERRORS: usize = 3;

@@ -17,19 +17,17 @@ mod triggers;
 
 use std::{path::PathBuf, sync::Arc};
 
-use jaco_api::{
+use jaco_client::Client;
+use jaco_git::RepoTools;
+use jaco_model::{
     error::ApiError,
     model::{Principal, RepoName},
 };
-use jaco_client::Client;
-use jaco_git::RepoTools;
+use jaco_state::command::{RepoChange, UpdateRepo};
 
 pub(crate) use self::build_logs::missing_log;
 use self::{build_logs::BuildLogs, triggers::PollTriggers};
-use crate::{
-    command::{RepoChange, UpdateRepo},
-    rpc::{Api, Delegation, Membership, Server},
-};
+use crate::rpc::{Api, Delegation, Membership, Server};
 
 /// The part of a member that deploys from Git repositories.
 pub struct NodeRepos {

@@ -8,13 +8,17 @@ use std::{
 };
 
 use futures::FutureExt as _;
-use jaco_api::{
+use jaco_git::CommitTree;
+use jaco_model::{
     delay::backoff,
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{RepoName, repo_not_found},
 };
-use jaco_git::CommitTree;
-use jaco_state::repos::plan_stacks;
+use jaco_state::{
+    command::{RepoChange, SyncStep},
+    repos::plan_stacks,
+    state::{BranchRecord, RefusalKind, StackProgress, StoredRepo},
+};
 use tokio::time::Instant;
 
 use super::{
@@ -22,11 +26,7 @@ use super::{
     messages::{is_same_failure, shorten},
     stacks::StackReader,
 };
-use crate::{
-    admission::repos::{RepoConfig, compile_globs, refuse_previewed_branch, unreadable},
-    command::{RepoChange, SyncStep},
-    state::{BranchRecord, RefusalKind, StackProgress, StoredRepo},
-};
+use crate::admission::repos::{RepoConfig, compile_globs, refuse_previewed_branch, unreadable};
 
 const POLL_INTERVAL: Duration = Duration::from_mins(1);
 const FIRST_RETRY_DELAY: Duration = Duration::from_secs(10);

@@ -3,18 +3,22 @@
 
 use std::time::Duration;
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::RepoName,
 };
-use jaco_state::repos::{ReportPlan, list_new_successes, plan_reports};
+use jaco_raft::retry::Backoff;
+use jaco_state::{
+    command::RepoChange,
+    repos::{ReportPlan, list_new_successes, plan_reports},
+};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{
     NodeRepos,
     messages::{is_same_failure, shorten},
 };
-use crate::{admission::repos::RepoConfig, command::RepoChange, retry::Backoff};
+use crate::admission::repos::RepoConfig;
 
 /// The shortest time between two looks at the state.
 const MIN_PAUSE: Duration = Duration::from_millis(500);

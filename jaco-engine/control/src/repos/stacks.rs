@@ -2,28 +2,28 @@
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
-use jaco_api::{
-    error::ApiError,
-    manifest::{
-        COMPOSE_FILE_NAMES, UNBUILT_IMAGE,
-        builds::{list_buildable, share_images},
-        reports_unset_variable,
-    },
-    model::{BindAllowlist, DeploymentName, GitCommit, RepoName},
-};
 use jaco_client::{Error, Manifest, TraefikConfig};
 use jaco_git::{BuildRecipe, CommitFiles, CommitTree, run_blocking};
-use jaco_state::repos::{FoundStack, name_preview};
+use jaco_manifest::{
+    COMPOSE_FILE_NAMES, UNBUILT_IMAGE,
+    builds::{list_buildable, share_images},
+    reports_unset_variable,
+};
+use jaco_model::{
+    error::ApiError,
+    model::{BindAllowlist, DeploymentName, GitCommit, RepoName},
+};
+use jaco_state::{
+    repos::{FoundStack, name_preview},
+    state::{StackFingerprint, covers},
+};
 use serde_json::Value as Json;
 
 use super::{
     NodeRepos,
     messages::{Redactor, describe_error},
 };
-use crate::{
-    admission::repos::{RepoConfig, create_principal, unreadable},
-    state::{StackFingerprint, covers},
-};
+use crate::admission::repos::{RepoConfig, create_principal, unreadable};
 
 const MAX_STACKS: usize = 200;
 /// The longest lifetime that a preview can have. Usually its branch is deleted long before.

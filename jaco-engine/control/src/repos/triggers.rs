@@ -10,18 +10,19 @@ use std::{
 use bytes::Bytes;
 use futures::{TryStreamExt as _, stream::BoxStream};
 use http::{HeaderMap, StatusCode};
-use jaco_api::{
+use jaco_git::WebhookVerifier;
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{RepoName, repo_not_found},
     pb::{self, relay_client::RelayClient},
     sync::LockExt as _,
 };
-use jaco_git::WebhookVerifier;
+use jaco_state::state::State;
 use tokio::sync::{Notify, oneshot};
 
 use super::NodeRepos;
-use crate::{admission::repos::RepoConfig, rpc::relayed, state::State};
+use crate::{admission::repos::RepoConfig, rpc::relayed};
 
 /// GitHub's limit.
 const MAX_WEBHOOK_BYTES: usize = 25 << 20;

@@ -7,10 +7,22 @@ use std::{
 
 use async_trait::async_trait;
 use futures::FutureExt as _;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Actor, ClusterId, Identity, NodeId, NodeName, Principal, Timestamp},
     sync::LockExt as _,
+};
+use jaco_raft::{
+    clock::Clock,
+    pki::JoinSecret,
+    raft::{Member, Raft},
+    submit::Submitter,
+    watch::StateWatch,
+};
+use jaco_state::{
+    command::{Command, Envelope, Outcome},
+    seal::Keyring,
+    state::State,
 };
 use tokio::sync::watch;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -19,16 +31,8 @@ use zeroize::Zeroizing;
 use super::{Containers, Doctor, LogSource, OwnImages, OwnMesh, OwnServing, OwnUpgrade, Peers};
 use crate::{
     admission::{self, Attempts},
-    clock::Clock,
-    command::{Command, Envelope, Outcome},
     contents::ContentStore,
     control::{LeaderTaskStatuses, Lease},
-    pki::JoinSecret,
-    raft::{Member, Raft},
-    seal::Keyring,
-    state::State,
-    submit::Submitter,
-    watch::StateWatch,
 };
 
 /// The parts of a node that exist once it belongs to a cluster.

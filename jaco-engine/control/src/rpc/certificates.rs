@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{CertificateSummary, DeploymentName, Domain},
     pb::{self, certs_server},
 };
+use jaco_state::summary;
 use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
 
@@ -18,10 +19,7 @@ use super::{
         stream::{Answers, answers},
     },
 };
-use crate::{
-    admission::{self, VisibleDeployments, permit_read},
-    summary,
-};
+use crate::admission::{self, VisibleDeployments, permit_read};
 
 /// Certificates of domains.
 pub(crate) struct CertService(pub(crate) Arc<Api>);

@@ -3,14 +3,12 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use jaco_api::model::{Observation, ReplicaId};
+use jaco_model::model::{Observation, ReplicaId};
+use jaco_raft::watch::{Closed, StateWatch};
+use jaco_state::state::State;
 use tokio::sync::watch;
 
 use super::Membership;
-use crate::{
-    state::State,
-    watch::{Closed, StateWatch},
-};
 
 /// The observations that a node could not report. Empty while it has a quorum.
 pub type UnreportedObservations = BTreeMap<ReplicaId, Observation>;

@@ -2,7 +2,7 @@
 //!
 //! In: requests over the local socket, TLS, or in process. Out: answers and streams. The gate authorizes a request
 //! before its handler runs. Handlers translate between messages and the model, get a command from
-//! [`admission`](crate::admission) and pass it to [`submit`](crate::submit). They must not decide anything themselves
+//! [`admission`](crate::admission) and pass it to [`submit`](jaco_raft::submit). They must not decide anything themselves
 //! or depend on container engines.
 
 mod access;

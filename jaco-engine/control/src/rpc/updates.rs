@@ -3,13 +3,18 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::FutureExt as _;
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{DeploymentName, Principal},
     pb::{self, updates_server},
 };
-use jaco_state::updates::UpdateSelection;
+use jaco_state::{
+    command::{Command, Outcome, RollbackDeployment},
+    state::State,
+    summary::updates::describe_updates,
+    updates::UpdateSelection,
+};
 use tonic::{Request, Response, Status};
 
 use super::{
@@ -25,9 +30,6 @@ use crate::{
             DataRollbackPlan, admit_update, permit_update, plan_data_rollback, require_updates,
         },
     },
-    command::{Command, Outcome, RollbackDeployment},
-    state::State,
-    summary::updates::describe_updates,
     updates::ImageCheck,
 };
 

@@ -6,21 +6,21 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-pub use jaco_api::pb::upgrade_change_request::Change as UpgradeChange;
-use jaco_api::{
+pub use jaco_model::pb::upgrade_change_request::Change as UpgradeChange;
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Actor, AuditType, Node, NodeUpgrade, Principal},
     pb::{self, relay_client::RelayClient, upgrades_server},
+};
+use jaco_state::{
+    command::{Command, RecordAudit},
+    state::payload,
 };
 use tonic::{Request, Response, Status};
 
 use super::{
     Api, Membership, nodes::ask::with_time_limit, nodes::named, relay::relayed,
     transport::gate::caller,
-};
-use crate::{
-    command::{Command, RecordAudit},
-    state::payload,
 };
 
 /// Time limit for a node to report its status.

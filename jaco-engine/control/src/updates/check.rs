@@ -5,19 +5,21 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{DeploymentName, RegistryBuild, RegistryPath, read_tag},
 };
-use jaco_state::updates::{TagResponse, judge_tag};
+use jaco_state::{
+    command::ImageChange,
+    state::{ImageFinding, State},
+    updates::{TagResponse, judge_tag},
+};
 use tokio::time::{sleep, timeout};
 
 use super::{LookupFailure, TagLookup};
 use crate::{
     admission::updates::{FollowedTag, list_tags},
-    command::ImageChange,
     rpc::{Api, Membership},
-    state::{ImageFinding, State},
 };
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);

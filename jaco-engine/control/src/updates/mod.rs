@@ -5,7 +5,7 @@ mod check;
 mod schedule;
 
 use async_trait::async_trait;
-use jaco_api::model::RegistryBuild;
+use jaco_model::model::RegistryBuild;
 
 pub(crate) use self::check::ImageCheck;
 pub use self::schedule::keep_updated;

@@ -5,21 +5,21 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, future::BoxFuture};
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{DeploymentName, ImageUpdateState, Timestamp, units},
 };
-use jaco_state::updates::{
-    UpdateSelection, UpdateWindow, find_due_window, find_obstacle, is_check_due,
+use jaco_state::{
+    command::ImageChange,
+    state::State,
+    updates::{UpdateSelection, UpdateWindow, find_due_window, find_obstacle, is_check_due},
 };
 use tokio::time::{Instant, sleep};
 
 use super::ImageCheck;
 use crate::{
     admission::updates::build_update,
-    command::ImageChange,
     rpc::{Api, Membership},
-    state::State,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);

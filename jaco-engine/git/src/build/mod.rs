@@ -12,7 +12,7 @@ use std::{
 };
 
 use base64::prelude::*;
-use jaco_api::model::units;
+use jaco_model::model::units;
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::{

@@ -9,11 +9,9 @@ use std::{
     sync::Arc,
 };
 
-use jaco_api::{
-    manifest::builds::{translate_options, unescape},
-    model::Digest,
-};
 use jaco_client::file_system::FileSystem as _;
+use jaco_manifest::builds::{translate_options, unescape};
+use jaco_model::model::Digest;
 use serde_json::{Map, Value as Json, json};
 
 use crate::{

@@ -4,8 +4,8 @@ use std::sync::{Arc, Mutex};
 
 use axum::Router;
 use http::{HeaderMap, StatusCode, Uri};
-use jaco_api::model::{CommitState, CommitStatus, Forge};
 use jaco_git::{ForgeApi, GitUrl, RepoTools as _, SystemTools, WebhookVerifier};
+use jaco_model::model::{CommitState, CommitStatus, Forge};
 use serde_json::{Value as Json, json};
 
 use super::{TOKEN, create_remote, serve};

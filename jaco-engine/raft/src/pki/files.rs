@@ -9,7 +9,6 @@ use jaco_model::model::NodeName;
 use zeroize::Zeroizing;
 
 use super::{NodeIdentity, PkiError};
-use crate::durable;
 
 /// The directory of a node's certificates.
 #[derive(Debug, Clone)]
@@ -35,10 +34,10 @@ impl NodeFiles {
         node: &NodeName,
         identity: &NodeIdentity,
     ) -> Result<(), PkiError> {
-        durable::create_private_directory(&self.directory)
+        jaco_durable::create_private_directory(&self.directory)
             .map_err(io_error("create", &self.directory))?;
         let write = |path: PathBuf, mode, text: &str| {
-            durable::write_file(&path, mode, text.as_bytes()).map_err(io_error("write", &path))
+            jaco_durable::write_file(&path, mode, text.as_bytes()).map_err(io_error("write", &path))
         };
         write(self.ca(), 0o644, ca_pem)?;
         write(self.key(node), 0o600, &identity.key_pem)?;
@@ -50,10 +49,10 @@ impl NodeFiles {
     /// # Errors
     /// [`PkiError::Io`].
     pub fn save_key(&self, node: &NodeName, key_pem: &str) -> Result<(), PkiError> {
-        durable::create_private_directory(&self.directory)
+        jaco_durable::create_private_directory(&self.directory)
             .map_err(io_error("create", &self.directory))?;
         let path = self.key(node);
-        durable::write_file(&path, 0o600, key_pem.as_bytes()).map_err(io_error("write", &path))
+        jaco_durable::write_file(&path, 0o600, key_pem.as_bytes()).map_err(io_error("write", &path))
     }
 
     /// Reads a node's private key; `None` if there is none.

@@ -12,14 +12,12 @@ use std::{
 
 use futures::FutureExt as _;
 use jaco_model::sync::LockExt as _;
+use jaco_state::state::{State, StateDigest};
 use tokio::{task::JoinError, time::Instant};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::storage::{RaftStorage, run_blocking};
-use crate::{
-    state::{State, StateDigest},
-    watch::StateWatch,
-};
+use crate::watch::StateWatch;
 
 /// The time without a new entry after which a node computes a digest.
 const REST_TIME: Duration = Duration::from_secs(15);

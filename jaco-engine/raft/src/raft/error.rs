@@ -3,9 +3,9 @@
 use std::{io, sync::Arc};
 
 use jaco_model::model::NodeId;
+use jaco_state::{command::DecodeError, state::snapshot::SnapshotError};
 
 use super::storage::StorageError;
-use crate::{command::DecodeError, state::snapshot::SnapshotError};
 
 /// The reason why raft cannot start, continue or execute a request on this node.
 #[derive(Debug, thiserror::Error)]

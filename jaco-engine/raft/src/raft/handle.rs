@@ -15,6 +15,7 @@ use jaco_model::{
     model::NodeId,
     pb,
 };
+use jaco_state::state::State;
 use openraft::{
     ChangeMembers, ReadPolicy,
     errors::{
@@ -44,7 +45,7 @@ use super::{
     types::{C, Member, Peer},
     writer::RaftLogWriter,
 };
-use crate::{clock::Clock, opaque::Opaque, state::State, submit::Submitter, watch::StateWatch};
+use crate::{clock::Clock, opaque::Opaque, submit::Submitter, watch::StateWatch};
 
 /// openraft's handle.
 pub(crate) type OpenraftHandle = openraft::Raft<C, StateMachine>;

@@ -11,6 +11,10 @@ use std::{
 
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt as _};
+use jaco_state::{
+    command,
+    state::{State, snapshot},
+};
 use openraft::{
     EntryPayload, OptionalSend, RaftSnapshotBuilder,
     storage::{EntryResponder, RaftStateMachine},
@@ -25,8 +29,6 @@ use super::{
     types::{C, Entry, LogId, Reply, Snapshot, SnapshotMeta, StoredMembership},
 };
 use crate::{
-    command,
-    state::{State, snapshot},
     submit::Applied,
     watch::{self, StatePublisher, StateWatch},
 };

@@ -4,9 +4,9 @@
 use std::fmt;
 
 use jaco_model::{error::ApiError, model::NodeId, pb};
+use jaco_state::state::State;
 
 use super::status::RaftStatus;
-use crate::state::State;
 
 /// A question from one member to another.
 #[derive(Clone)]

@@ -6,16 +6,16 @@
 
 use std::sync::Arc;
 
+use jaco_state::{
+    command,
+    state::{State, snapshot},
+};
 use openraft::EntryPayload;
 
 use super::{
     error::RaftError,
     format,
     storage::{RaftStorage, Record},
-};
-use crate::{
-    command,
-    state::{State, snapshot},
 };
 
 /// The state in the storage of a stopped node.

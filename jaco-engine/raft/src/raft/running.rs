@@ -5,10 +5,10 @@
 
 use std::{path::Path, sync::Arc};
 
+use jaco_state::{command, state::snapshot};
 use openraft::EntryPayload;
 
 use super::{error::RaftError, format, storage::read_running};
-use crate::{command, state::snapshot};
 
 /// Reads the snapshot and the entries of a node that runs. Changes nothing.
 pub fn check_running(directory: &Path) -> Result<(), RaftError> {

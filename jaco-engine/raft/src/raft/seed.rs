@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use jaco_model::model::NodeId;
+use jaco_state::state::{State, snapshot};
 use openraft::storage::RaftLogStorage as _;
 
 use super::{
@@ -12,7 +13,6 @@ use super::{
     storage::{RaftStorage, StoredSnapshot, run_blocking},
     types::Member,
 };
-use crate::state::{State, snapshot};
 
 /// Stores a state as if this member had just applied it as the only voter of its group, in `term`. The storage must
 /// have no entries.

@@ -9,6 +9,7 @@ use jaco_model::{
     model::{NodeId, NodeName},
     pb,
 };
+use jaco_state::command;
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::watch;
 
@@ -20,7 +21,7 @@ use super::{
     types::Snapshot,
     writer::RaftLogWriter,
 };
-use crate::{command, submit::Failed, watch::StateWatch};
+use crate::{submit::Failed, watch::StateWatch};
 
 /// Answers calls of other members. The transport has authenticated the caller: see `server`.
 #[derive(Clone)]

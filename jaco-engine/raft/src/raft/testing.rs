@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use jaco_model::model::NodeId;
+use jaco_state::state::State;
 
 use super::{
     Member, Raft, RaftError, RaftStorage,
     replay::{self, StoppedState},
     seed,
 };
-use crate::state::State;
 
 /// Fills an empty storage with a state, so that `member` continues from it as the only voter, in `term`.
 ///

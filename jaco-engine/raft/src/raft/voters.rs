@@ -8,12 +8,12 @@
 use std::collections::BTreeSet;
 
 use jaco_model::model::{Availability, NodeCondition, NodeId, RaftRole};
+use jaco_state::state::State;
 
 use super::{
     status::RaftStatus,
     types::{Member, Peer},
 };
-use crate::state::State;
 
 /// Maximum number of entries that a learner may be behind to count as caught up.
 const MAX_LAG: u64 = 64;

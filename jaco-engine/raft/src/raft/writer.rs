@@ -15,6 +15,7 @@ use jaco_model::{
     error::{ApiError, ErrorCode},
     model::NodeId,
 };
+use jaco_state::command::{self, Envelope};
 use openraft::{
     async_runtime::WatchReceiver as _,
     errors::{ClientWriteError, RaftError as OpenraftError},
@@ -33,7 +34,6 @@ use super::{
 };
 use crate::{
     clock::Clock,
-    command::{self, Envelope},
     submit::{Applied, Failed, LogWriter},
 };
 

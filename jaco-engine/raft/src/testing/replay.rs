@@ -7,13 +7,13 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 use jaco_model::model::NodeId;
-use openraft::EntryPayload;
-
-use crate::{
+use jaco_state::{
     command::{self, Envelope, Outcome},
-    raft::{FormatError, format, storage::Record},
     state::State,
 };
+use openraft::EntryPayload;
+
+use crate::raft::{FormatError, format, storage::Record};
 
 /// An entry that cannot be read.
 #[derive(Debug, thiserror::Error)]

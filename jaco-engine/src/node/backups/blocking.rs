@@ -2,7 +2,7 @@
 
 use std::{io, sync::mpsc};
 
-use jaco_api::error::{ApiError, ErrorCode};
+use jaco_model::error::{ApiError, ErrorCode};
 use tokio::{runtime::Handle, task::spawn_blocking};
 
 use super::error::TargetError;

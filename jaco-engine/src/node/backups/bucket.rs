@@ -9,12 +9,15 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_backup::check_archive;
+use jaco_control::rpc::Membership;
+use jaco_model::{
     error::ApiError,
     model::{BackupBucket, FileId, FileKind, FileName},
 };
-use jaco_backup::check_archive;
+use jaco_raft::clock::Clock;
 use jaco_s3::{AccessKey, BucketClient, ListDepth, UploadFile};
+use jaco_state::{seal, state::State};
 use jaco_volumes::backup::BackupStore;
 
 use super::{
@@ -24,7 +27,7 @@ use super::{
     retries::{RequestContext, RequestRetries, repeat_briefly},
     target::{OpenTarget, StoreUser},
 };
-use crate::{backup::BackupSource, clock::Clock, rpc::Membership, seal, state::State};
+use crate::backup::BackupSource;
 
 /// The name of the local copy, for the moment between its creation and its removal.
 const LOCAL_COPY: &str = "backup.tmp";

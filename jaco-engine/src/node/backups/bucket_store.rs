@@ -8,7 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use jaco_api::{error::ApiError, sync::LockExt as _};
+use jaco_model::{error::ApiError, sync::LockExt as _};
 use jaco_s3::{BucketClient, ListDepth, StoreError};
 use jaco_volumes::{Cancellation, backup::BackupStore};
 use tokio::runtime::Handle;

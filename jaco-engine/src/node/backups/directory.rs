@@ -7,8 +7,9 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::error::ApiError;
 use jaco_backup::OutputFile;
+use jaco_control::mount_table::{MountTable, PathRestriction};
+use jaco_model::error::ApiError;
 use jaco_volumes::backup::{BackupStore, DirectoryStore};
 
 use super::{
@@ -16,11 +17,7 @@ use super::{
     error::TargetError,
     target::{OpenTarget, StoreUser},
 };
-use crate::{
-    backup::BackupSource,
-    durable,
-    mount_table::{MountTable, PathRestriction},
-};
+use crate::backup::BackupSource;
 
 /// A directory for backups, which need not exist yet.
 pub(super) struct DirectoryTarget {
@@ -81,7 +78,8 @@ impl OpenTarget for DirectoryTarget {
 }
 
 fn write_backup(source: &BackupSource, directory: &Path, name: &str) -> Result<u64, TargetError> {
-    durable::create_private_directory(directory).map_err(TargetError::file("create", directory))?;
+    jaco_durable::create_private_directory(directory)
+        .map_err(TargetError::file("create", directory))?;
 
     let mut file = OutputFile::create(&directory.join(name))?;
     source.write(&mut file)?;

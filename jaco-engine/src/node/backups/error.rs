@@ -6,10 +6,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_api::error::{ApiError, ErrorCode};
 use jaco_backup::BackupError;
+use jaco_control::mount_table::PathRestriction;
+use jaco_model::error::{ApiError, ErrorCode};
 
-use crate::{mount_table::PathRestriction, node::optional::OptionalPart};
+use crate::node::optional::OptionalPart;
 
 /// The reason why a target has no new backup, or why old ones were not deleted.
 #[derive(Debug, thiserror::Error)]

@@ -12,7 +12,11 @@ use std::{
 };
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use jaco_api::{
+use jaco_control::{
+    admission::names_one_build,
+    rpc::{fetch_image, list_unregistered_images},
+};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{BackupSettings, BackupTarget, Digest, StoredImage, Timestamp, runs_on},
 };
@@ -30,11 +34,7 @@ use tokio_util::{
 use x25519_dalek::StaticSecret;
 
 use super::{BackupTargets, StoreUser};
-use crate::{
-    admission::names_one_build,
-    node::transfers::{BlockingStream, admit_recipients},
-    rpc::{fetch_image, list_unregistered_images},
-};
+use crate::node::transfers::{BlockingStream, admit_recipients};
 
 /// No deployment can have this name.
 const OWNER: &str = "_images";

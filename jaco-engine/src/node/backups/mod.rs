@@ -21,17 +21,20 @@ mod tests;
 
 use std::{path::PathBuf, sync::Arc};
 
-use crate::seal;
 use async_trait::async_trait;
 use aws_lc_rs::hmac;
-use jaco_api::error::ErrorCode;
-use jaco_api::{
-    error::ApiError,
+use jaco_control::{
+    control::TakeBackup,
+    rpc::{self, Api, Membership},
+};
+use jaco_model::{
+    error::{ApiError, ErrorCode},
     model::{BackupSettings, BackupTarget, DeploymentName, Timestamp, VolumeBackupList},
     pb,
     sync::LockExt as _,
 };
 use jaco_runtime::ContainerRuntime;
+use jaco_state::seal;
 use zeroize::Zeroizing;
 
 pub(super) use self::{
@@ -40,11 +43,7 @@ pub(super) use self::{
 };
 use self::{directory::DirectoryTarget, error::TargetError};
 use super::mounts::MountReader;
-use crate::{
-    backup::schedule::{file_name, outdated_files},
-    control::TakeBackup,
-    rpc::{self, Api, Membership},
-};
+use crate::backup::schedule::{file_name, outdated_files};
 
 /// Opens the targets of backups, and writes the cluster's backups while this node is the leader.
 pub(crate) struct BackupTargets {

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
+use jaco_raft::retry::Backoff;
 use jaco_s3::StoreError;
 use tokio::time::Instant;
-
-use crate::retry::Backoff;
 
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(500);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(8);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use jaco_api::error::ApiError;
+use jaco_model::error::ApiError;
 use jaco_volumes::{Cancellation, backup::BackupStore};
 
 use crate::backup::BackupSource;

@@ -2,12 +2,14 @@
 
 use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};
 
-use jaco_api::{error::ErrorCode, model::ClusterId};
 use jaco_backup::{RecoveryKey, check_archive};
+use jaco_control::contents::ContentStore;
+use jaco_model::{error::ErrorCode, model::ClusterId};
 use jaco_s3::testing::{FakeStore, Fault};
+use jaco_state::seal::Keyring;
 
 use super::{bucket::BucketTarget, *};
-use crate::{backup::BackupSource, contents::ContentStore, seal::Keyring, testing::world::World};
+use crate::{backup::BackupSource, testing::world::World};
 
 fn cluster() -> ClusterId {
     ClusterId(uuid::Uuid::from_u128(7))

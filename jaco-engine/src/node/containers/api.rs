@@ -8,11 +8,19 @@ use std::{
 
 use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
-use jaco_api::{
+use jaco_control::{
+    admission::{NodeInventory, VolumeQuery},
+    contents::ContentStore,
+    repos::NodeRepos,
+    rpc::{
+        Archive, CommandInput, Containers, Duplex, IncomingArchive, Measurement, OwnImages,
+        OwnMonitoring, RunningCommand, VolumeData,
+    },
+};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{ClusterId, ExecCommand, PathInfo, RegistryPath, ReplicaId},
 };
-use jaco_control::repos::NodeRepos;
 use jaco_runtime::{
     container::{ContainerRuntime, ContainerStatus, Credential, Exec, RuntimeError, Stats, label},
     pressure::{NodeSampler, replica_usage},
@@ -20,15 +28,7 @@ use jaco_runtime::{
 use tokio::{sync::watch, time::Instant};
 
 use super::{exec, tasks::TaskEngine, volumes::inventory::NodeVolumes};
-use crate::{
-    admission::{NodeInventory, VolumeQuery},
-    contents::ContentStore,
-    node::images::registries::check_login,
-    rpc::{
-        Archive, CommandInput, Containers, Duplex, IncomingArchive, Measurement, OwnImages,
-        OwnMonitoring, RunningCommand, VolumeData,
-    },
-};
+use crate::node::images::registries::check_login;
 
 /// Number of containers that are measured in parallel.
 const MAX_PARALLEL_MEASUREMENTS: usize = 16;

@@ -2,23 +2,22 @@
 
 use std::sync::Arc;
 
-use jaco_api::model::Assignment;
+use jaco_control::{contents::ContentStore, rpc::Membership};
+use jaco_model::model::Assignment;
+use jaco_state::{
+    assignment::{
+        DrainRequest, DrainingReplicas, fence, fence_jobs, has_clients, hold_writers, project,
+    },
+    scheduler::standby::Departure,
+    state::State,
+};
 use tokio::{sync::watch, task::JoinSet};
 
 use super::{
     documents::OpenedDocuments, draining::DrainProbe, fencing::Fencing, leftovers::LeftoverStatus,
     writer_fence::WriterPermission,
 };
-use crate::{
-    assignment::{
-        DrainRequest, DrainingReplicas, fence, fence_jobs, has_clients, hold_writers, project,
-    },
-    contents::ContentStore,
-    node::watchdog::LoopProbe,
-    rpc::Membership,
-    scheduler::standby::Departure,
-    state::State,
-};
+use crate::node::watchdog::LoopProbe;
 
 /// The states that the current assignment was made from and is still valid for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

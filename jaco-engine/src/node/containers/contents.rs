@@ -3,14 +3,13 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use jaco_api::model::NodeId;
-use tokio::time::{Instant, sleep, sleep_until};
-
-use crate::{
+use jaco_control::{
     contents::{ContentStore, needs},
-    retry::Backoff,
     rpc::{Api, Membership, fetch_content},
 };
+use jaco_model::model::NodeId;
+use jaco_raft::retry::Backoff;
+use tokio::time::{Instant, sleep, sleep_until};
 
 /// Changes within this time are handled together.
 const COALESCE_DELAY: Duration = Duration::from_millis(20);

@@ -2,15 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::{model::DependencyStatus, sync::replace_if_different};
+use jaco_control::rpc::Membership;
+use jaco_model::{model::DependencyStatus, sync::replace_if_different};
+use jaco_state::assignment::depend::{dependency_status, is_known_as_lost};
 use tokio::{
     sync::watch,
     time::{Instant, sleep_until},
-};
-
-use crate::{
-    assignment::depend::{dependency_status, is_known_as_lost},
-    rpc::Membership,
 };
 
 /// Time after which every other node has reported its replicas or counts as down: the length of a lease, and some time to

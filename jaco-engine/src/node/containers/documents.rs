@@ -5,14 +5,13 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use jaco_api::{
+use jaco_control::contents::ContentStore;
+use jaco_model::{
     model::{ContainerSpec, Digest, FileContent, FileId, NamedFile},
     sync::LockExt as _,
 };
-
-use crate::{
+use jaco_state::{
     assignment::{Content, Documents},
-    contents::ContentStore,
     seal::{self, Keyring},
     state::State,
 };

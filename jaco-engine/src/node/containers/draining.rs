@@ -1,18 +1,15 @@
 //! Asks every node whether it still sends clients' requests to a replica of this node, before the replica is
 //! stopped.
 //!
-//! This module decides nothing: [`DrainingReplicas`](crate::assignment::DrainingReplicas) decides which replicas keep running, and
+//! This module decides nothing: [`DrainingReplicas`](jaco_state::assignment::DrainingReplicas) decides which replicas keep running, and
 //! for how long.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use jaco_api::model::{EndpointMode, Node, NodeCondition};
-
-use crate::{
-    assignment::DrainRequest,
-    rpc::{Membership, OwnServing, Peers, ask_if_drained, is_drained},
-};
+use jaco_control::rpc::{Membership, OwnServing, Peers, ask_if_drained, is_drained};
+use jaco_model::model::{EndpointMode, Node, NodeCondition};
+use jaco_state::assignment::DrainRequest;
 
 /// Time for a replica to accept the last connections that were sent to it. Closing its listener would reset them.
 const ACCEPT_DELAY: Duration = Duration::from_millis(100);

@@ -10,14 +10,12 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::{model::Replica, sync::LockExt as _};
+use jaco_model::{model::Replica, sync::LockExt as _};
 use jaco_runtime::{
     ContainerRuntime, RuntimeError,
     container::{ContainerRequest, ContainerSummary, EngineVolume, Labels, label},
     reconcile::KilledContainers,
 };
-
-use crate::durable;
 
 /// An engine that remembers its last responses.
 pub(crate) struct RememberingEngine {
@@ -112,7 +110,7 @@ impl RememberingEngine {
         let mark = &self.visibility_mark;
         let written = mark
             .parent()
-            .map_or(Ok(()), durable::create_private_directory)
+            .map_or(Ok(()), jaco_durable::create_private_directory)
             .and_then(|()| fs::write(mark, ""));
         if let Err(error) = written {
             tracing::debug!(%error, "cannot record that the processes of containers are visible");

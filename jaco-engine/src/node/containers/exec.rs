@@ -5,7 +5,8 @@ use futures::{
     future::BoxFuture,
     stream::{self, BoxStream},
 };
-use jaco_api::error::ApiError;
+use jaco_control::rpc::{CommandInput, CommandOutput, RunningCommand};
+use jaco_model::error::ApiError;
 use jaco_runtime::container::{Exec, ExecOutput, RuntimeError, Signal};
 use tokio::{
     io::{AsyncWrite, AsyncWriteExt as _},
@@ -13,7 +14,6 @@ use tokio::{
 };
 
 use super::api::convert_runtime_error;
-use crate::rpc::{CommandInput, CommandOutput, RunningCommand};
 
 /// Output chunks that are buffered for the reader.
 const OUTPUT_BUFFER_CHUNKS: usize = 8;

@@ -9,11 +9,10 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{ClusterId, Span};
+use jaco_model::model::{ClusterId, Span};
+use jaco_raft::clock::Clock;
 use jaco_runtime::{ContainerRuntime, RuntimeError, spec::replica_labels};
 use serde::{Deserialize, Serialize};
-
-use crate::{clock::Clock, durable};
 
 /// The time that a daemon needs after a failure until it fences by itself.
 const RESTART_TIME: Duration = Duration::from_secs(5);
@@ -69,7 +68,7 @@ impl FenceRecordFile {
 
         let result = match &record {
             Some(record) => self.write(record),
-            None => durable::remove_file(&self.path).map(drop),
+            None => jaco_durable::remove_file(&self.path).map(drop),
         };
         let error = result.err();
         if let Some(error) = error.as_ref().filter(|_| !self.is_failing) {
@@ -83,7 +82,7 @@ impl FenceRecordFile {
     /// Overwrites the file with one call, so that it is never empty, and needs no free space.
     fn write(&self, record: &FenceRecord) -> io::Result<()> {
         if let Some(directory) = self.path.parent().filter(|directory| !directory.exists()) {
-            durable::create_private_directory(directory)?;
+            jaco_durable::create_private_directory(directory)?;
         }
         let file = File::options().write(true).create(true).truncate(false).open(&self.path)?;
 

@@ -7,16 +7,12 @@
 
 use std::{fs, io, path::PathBuf};
 
-use jaco_api::model::{NodeCondition, NodeId};
+use jaco_control::control::Lease;
+use jaco_model::model::{NodeCondition, NodeId};
+use jaco_state::state::{JOB_FENCE_DELAY, State};
 use tokio::{
     sync::watch,
     time::{Instant, sleep_until},
-};
-
-use crate::{
-    control::Lease,
-    durable,
-    state::{JOB_FENCE_DELAY, State},
 };
 
 /// Decides what this node must stop.
@@ -111,7 +107,7 @@ impl Fencing {
     fn set_mark(&self, fenced: bool) -> io::Result<()> {
         if fenced {
             if let Some(directory) = self.mark.parent() {
-                durable::create_private_directory(directory)?;
+                jaco_durable::create_private_directory(directory)?;
             }
             return fs::write(&self.mark, "");
         }
@@ -137,10 +133,12 @@ fn track_lag(before: Option<Lease>, index: u64, commit: u64, now: Instant) -> Op
 mod tests {
     use std::time::Duration;
 
+    use jaco_control::control::LEASE;
+    use jaco_state::scheduler::lost::FENCE_MARGIN;
     use tokio::time::advance;
 
     use super::*;
-    use crate::{control::LEASE, scheduler::lost::FENCE_MARGIN, testing::world::World};
+    use crate::testing::world::World;
 
     const NODE: NodeId = NodeId(1);
 

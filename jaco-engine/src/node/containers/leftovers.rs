@@ -9,18 +9,19 @@ mod plan;
 use std::{collections::BTreeSet, fs, path::PathBuf, sync::Arc, time::Duration};
 
 use futures::future::try_join_all;
-use jaco_api::{
+use jaco_control::rpc::Membership;
+use jaco_model::{
     error::ApiError,
     model::{Actor, Report},
     sync::replace_if_different,
 };
+use jaco_raft::retry::Backoff;
 use jaco_runtime::{
     container::{ContainerRuntime, ContainerSummary, Network, RuntimeError, label},
     spec,
 };
+use jaco_state::{command::Command, state::State};
 use tokio::{sync::watch, time::sleep};
-
-use crate::{command::Command, retry::Backoff, rpc::Membership, state::State};
 
 /// First and longest delay between two attempts.
 const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _};
+use jaco_control::rpc::{LogSource, ReplicaLogLine, ReplicaLogQuery, ReplicaOutput};
 use jaco_runtime::container::{self, ContainerRuntime};
-
-use crate::rpc::{LogSource, ReplicaLogLine, ReplicaLogQuery, ReplicaOutput};
 
 /// Reads logs from the container engine.
 pub(crate) struct EngineLogs(pub(crate) Arc<dyn ContainerRuntime>);

@@ -6,15 +6,16 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::{model::DependencyStatus, sync::replace_if_different};
+use jaco_control::rpc::Membership;
+use jaco_model::{model::DependencyStatus, sync::replace_if_different};
 use jaco_runtime::reconcile::OfflineAgent;
+use jaco_state::assignment::depend::dependency_status;
 use tokio::{
     sync::watch,
     time::{Instant, sleep, sleep_until, timeout},
 };
 
 use super::dependency_status::sync_dependency_status;
-use crate::{assignment::depend::dependency_status, rpc::Membership};
 
 /// The time for which a node waits for its cluster, so that it does not start what has been moved
 /// or stopped meanwhile.

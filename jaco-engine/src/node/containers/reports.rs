@@ -6,16 +6,15 @@ use std::{
     sync::Arc,
 };
 
-use jaco_api::model::{Actor, NodeId, ReplicaId, ReplicaReport, Report, Sealed};
+use jaco_control::rpc::Membership;
+use jaco_model::model::{Actor, NodeId, ReplicaId, ReplicaReport, Report, Sealed};
 use jaco_runtime::reconcile::{AgentReplicaReport, AgentReport};
-use tokio::sync::mpsc;
-
-use crate::{
+use jaco_state::{
     command::Command,
-    rpc::Membership,
     seal::{self, Keyring},
     state::State,
 };
+use tokio::sync::mpsc;
 
 /// Submits everything that differs from the state, with all waiting reports in one batch. Failed reports are
 /// dropped: the agent repeats them until the state contains them.
@@ -127,13 +126,11 @@ fn differs_from_state(state: &State, report: &AgentReplicaReport) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::{NodeCondition, Observation, ReplicaState};
+    use jaco_model::model::{NodeCondition, Observation, ReplicaState};
+    use jaco_state::command::UpdateNode;
 
     use super::*;
-    use crate::{
-        command::UpdateNode,
-        testing::builders::{Scenario, Stack},
-    };
+    use crate::testing::builders::{Scenario, Stack};
 
     #[test]
     fn what_a_lost_node_runs_is_submitted_when_the_node_is_back() {

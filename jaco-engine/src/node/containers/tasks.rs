@@ -15,7 +15,8 @@ use futures::{
     future::BoxFuture,
     stream::{self, BoxStream},
 };
-use jaco_api::{
+use jaco_control::rpc::{CommandInput, RunningCommand};
+use jaco_model::{
     model::{ContainerLabels, ReplicaId},
     sync::LockExt as _,
 };
@@ -23,7 +24,6 @@ use jaco_runtime::container::{ContainerRequest, ContainerRuntime, Exec, RuntimeE
 use tokio::sync::{oneshot, watch};
 
 use super::exec::{ProcessEnd, connect_process};
-use crate::rpc::{CommandInput, RunningCommand};
 
 /// Time within which a client must attach once its task is ready to start.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(30);

@@ -9,19 +9,20 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{
+use jaco_control::{control::Lease, rpc::Membership};
+use jaco_model::{
     model::{Assignment, Intent, NodeCondition, NodeId, ReplicaId, Span, WriterStatus},
     sync::replace_if_different,
 };
+use jaco_raft::clock::Clock;
+use jaco_state::state::State;
 use tokio::{sync::watch, time::sleep};
 
 use super::{
     engine_memory::RememberingEngine,
     fence_record::{FenceRecord, FenceRecordFile},
 };
-use crate::{
-    clock::Clock, control::Lease, node::watchdog::LoopProbe, rpc::Membership, state::State,
-};
+use crate::node::watchdog::LoopProbe;
 
 /// The time for which a node leaves the killing to its engine.
 const ENGINE_KILL_TIMEOUT: Duration = Duration::from_secs(1);

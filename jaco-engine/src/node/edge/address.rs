@@ -4,9 +4,13 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use jaco_ingress::Ingress;
 use jaco_net::edge::{FloatingError, HostInterfaces, MAX_ADDRESS_LIFETIME};
-use jaco_state::edge::{
-    claim::{AddressClaim, AddressStep, ClaimFacts, ProbeHistory, RIVAL_GRACE},
-    holder::awaits_successor,
+use jaco_state::{
+    edge::{
+        claim::{AddressClaim, AddressStep, ClaimFacts, ProbeHistory, RIVAL_GRACE},
+        holder::awaits_successor,
+    },
+    scheduler::standby::Departure,
+    state::{AddressTenure, FloatingReport, State},
 };
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -16,10 +20,6 @@ use super::{
     host::has_floating_address,
     report::LocalReport,
     view::{EdgeView, Streak},
-};
-use crate::{
-    scheduler::standby::Departure,
-    state::{AddressTenure, FloatingReport, State},
 };
 
 /// The interval at which the holder renews and announces the address.

@@ -5,8 +5,8 @@
 
 use std::{net::IpAddr, path::Path, time::Duration};
 
-use jaco_api::model::NodeName;
 use jaco_ingress::hook::{HookError, HookScript};
+use jaco_model::model::NodeName;
 use jaco_state::edge::claim::AddressClaim;
 use tokio::{task::JoinSet, time::Instant};
 

@@ -3,19 +3,17 @@
 use std::{collections::BTreeSet, io, net::IpAddr, sync::Arc};
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_control::rpc::OwnEdge;
+use jaco_ingress::DnsProvider;
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Domain, is_public_address, units},
     pb,
 };
-use jaco_ingress::DnsProvider;
 use jaco_net::edge::{AddressRole, FloatingError, HostInterfaces, find_network};
 
 use super::{describe, hook::AddressHook};
-use crate::{
-    node::dependencies::{EdgeOptions, NodeDependencies},
-    rpc::OwnEdge,
-};
+use crate::node::dependencies::{EdgeOptions, NodeDependencies};
 
 /// The number of probes before an address counts as free. A single one may get lost.
 const SURVEY_PROBES: usize = 5;

@@ -14,6 +14,7 @@ mod withdrawal;
 
 use std::{error::Error, sync::Arc};
 
+use jaco_control::rpc::Membership;
 use tokio::sync::watch;
 
 use self::{
@@ -21,7 +22,6 @@ use self::{
     view::EdgeView, withdrawal::Withdrawal,
 };
 use super::{parts::NodeParts, tasks::BackgroundTasks};
-use crate::rpc::Membership;
 
 /// Starts the tasks of the edge.
 pub(super) fn start(

@@ -2,8 +2,14 @@
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 
-use jaco_api::model::Domain;
-use jaco_state::edge::records::{is_fit, list_publishers, plan_records};
+use jaco_control::rpc::OwnEdge as _;
+use jaco_model::model::Domain;
+use jaco_raft::retry::Backoff;
+use jaco_state::{
+    command::UpdateEdge,
+    edge::records::{is_fit, list_publishers, plan_records},
+    state::State,
+};
 use tokio::time::{Instant, sleep};
 
 use super::{
@@ -11,7 +17,6 @@ use super::{
     report::LocalReport,
     view::{EdgeView, NodeStreaks},
 };
-use crate::{command::UpdateEdge, retry::Backoff, rpc::OwnEdge as _, state::State};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval at which unchanged records are read, to notice a revoked token or a manual change.

@@ -2,13 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::model::Feature;
+use jaco_model::model::Feature;
+use jaco_raft::retry::Backoff;
+use jaco_state::{command::UpdateEdge, state::EdgeReport};
 use tokio::{sync::watch, time::sleep};
 
 use super::{NodeEdge, view::EdgeView};
-use crate::{
-    command::UpdateEdge, node::ingress::served::NodeIngress, retry::Backoff, state::EdgeReport,
-};
+use crate::node::ingress::served::NodeIngress;
 
 /// The interval at which the host's public addresses are detected.
 const DETECTION_INTERVAL: Duration = Duration::from_secs(30);

@@ -2,17 +2,16 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use jaco_api::{
+use jaco_control::rpc::Membership;
+use jaco_model::{
     error::ApiError,
     model::{Actor, Node, NodeId},
 };
-use jaco_state::edge::SteadyTimes;
-use tokio::{sync::watch, time::Instant};
-
-use crate::{
-    command::UpdateEdge, rpc::Membership, scheduler::standby::Departure, state::State,
-    watch::StateWatch,
+use jaco_raft::watch::StateWatch;
+use jaco_state::{
+    command::UpdateEdge, edge::SteadyTimes, scheduler::standby::Departure, state::State,
 };
+use tokio::{sync::watch, time::Instant};
 
 /// One task's view of the cluster.
 pub(super) struct EdgeView {

@@ -2,15 +2,19 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use jaco_api::model::{Node, NodeId, NodeName, TrafficExclusion};
 use jaco_ingress::{Ingress, dns::ADDRESS_TTL_SECONDS};
-use jaco_state::edge::{
-    find_exclusion,
-    health::{HealthFacts, judge_health},
-    holder::awaits_successor,
-    list_alternatives,
-    reach::list_missed_nodes,
-    records::is_listed,
+use jaco_model::model::{Node, NodeId, NodeName, TrafficExclusion};
+use jaco_state::{
+    edge::{
+        find_exclusion,
+        health::{HealthFacts, judge_health},
+        holder::awaits_successor,
+        list_alternatives,
+        reach::list_missed_nodes,
+        records::is_listed,
+    },
+    scheduler::standby::Departure,
+    state::State,
 };
 use tokio::{
     sync::watch,
@@ -23,7 +27,7 @@ use super::{
     report::LocalReport,
     view::{EdgeView, NodeStreaks, Streak},
 };
-use crate::{node::ingress::served::NodeIngress, scheduler::standby::Departure, state::State};
+use crate::node::ingress::served::NodeIngress;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Changes of the state within this time are handled together.

@@ -10,19 +10,19 @@ use std::{
 
 use bytes::Bytes;
 use futures::StreamExt as _;
-use jaco_api::{
+use jaco_client::{ImageLayers, ImageTransfer};
+use jaco_control::rpc::ImagePieces;
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Digest, RegistryPath, parse_engine_digest},
     pb::image_piece::Piece,
 };
-use jaco_client::{ImageLayers, ImageTransfer};
 use jaco_runtime::container::{ContainerRuntime, ImageRef, TarSource, TarStream};
 use serde_json::json;
 use tokio::{runtime::Handle, sync::mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{image_ref, kept::Blobs, received::RESERVED_BYTES};
-use crate::rpc::ImagePieces;
 
 /// Maximum number of pieces that wait for their receiver.
 const MAX_WAITING_PIECES: usize = 4;

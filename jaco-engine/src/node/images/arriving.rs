@@ -6,15 +6,15 @@ use std::{
     sync::{Arc, Mutex, Weak},
 };
 
-use jaco_api::{
+use jaco_client::ImageLayers;
+use jaco_control::rpc::IncomingImage;
+use jaco_model::{
     model::{Digest, StoredImage, parse_engine_digest, runs_on},
     sync::LockExt as _,
 };
-use jaco_client::ImageLayers;
 use serde_json::Value;
 
 use super::archive::LoadedImage;
-use crate::rpc::IncomingImage;
 
 /// An engine loads smaller layers before another node has fetched them.
 const MIN_SHARED_BYTES: u64 = 16 << 20;

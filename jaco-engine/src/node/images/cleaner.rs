@@ -5,7 +5,8 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use jaco_api::{
+use jaco_control::{admission::revisions_with_images, rpc::Membership};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{DeploymentName, Digest, PrunedImage},
 };
@@ -13,16 +14,14 @@ use jaco_runtime::{
     container::ImageRef,
     reconcile::{ImageCleaner, ImageNeeds, NeededImages},
 };
+use jaco_state::{
+    assignment::Documents,
+    state::{State, StoredRevision, StoredService},
+};
 use tokio::sync::watch;
 
 use super::convert_image_error;
-use crate::{
-    admission::revisions_with_images,
-    assignment::Documents,
-    node::containers::documents::OpenedDocuments,
-    rpc::Membership,
-    state::{State, StoredRevision, StoredService},
-};
+use crate::node::containers::documents::OpenedDocuments;
 
 /// Removes the images that the cluster does not need from this node, while it is a member.
 pub(crate) struct NodeImageCleaner {
@@ -119,7 +118,7 @@ fn images_in(
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::{ContainerSpec, FileContent, Mount, MountSource, NamedFile};
+    use jaco_model::model::{ContainerSpec, FileContent, Mount, MountSource, NamedFile};
 
     use super::*;
     use crate::testing::world::{World, service};

@@ -14,15 +14,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use jaco_api::{
+use jaco_client::ImageLayers;
+use jaco_model::{
     model::{Digest, parse_engine_digest},
     sync::LockExt as _,
 };
-use jaco_client::ImageLayers;
 use serde_json::{Value, json};
 
 use super::{archive::LoadedImage, received::free_bytes};
-use crate::durable;
 
 /// The start of the names of the directories.
 pub(super) const PREFIX: &str = "kept-";
@@ -89,7 +88,7 @@ impl KeptImages {
         let files = path.join("files");
         let mut bytes = 0;
         for directory in [&self.directory, &path, &files] {
-            durable::create_private_directory(directory)?;
+            jaco_durable::create_private_directory(directory)?;
         }
         for (layer, file) in &image.files {
             bytes += fs::metadata(file)?.len();

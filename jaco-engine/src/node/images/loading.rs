@@ -14,14 +14,15 @@ use std::{
 };
 
 use futures::StreamExt as _;
-use jaco_api::{
+use jaco_client::ImageTransfer;
+use jaco_control::rpc::{ImagePieces, IncomingImage, MissingParts, OwnImages as _};
+use jaco_model::{
     convert::parse_digest,
     error::{ApiError, ErrorCode},
     model::{Digest, StoredImage, layers_in_config},
     pb::{self, image_piece::Piece},
     sync::LockExt as _,
 };
-use jaco_client::ImageTransfer;
 use jaco_runtime::container::loaded_name;
 use tokio::{sync::oneshot, task::spawn_blocking};
 
@@ -32,7 +33,6 @@ use super::{
     kept::describe_blob,
     received::{RESERVED_BYTES, ReceivedFiles, lost, storage_error},
 };
-use crate::rpc::{ImagePieces, IncomingImage, MissingParts, OwnImages as _};
 
 /// The nodes that wait for a load.
 pub(super) enum LoadPurpose {

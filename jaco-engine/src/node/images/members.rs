@@ -2,12 +2,13 @@
 //! cluster's backups.
 
 use async_trait::async_trait;
+use jaco_control::rpc::fetch_image;
 use jaco_runtime::{
     RuntimeError,
     container::{ImageRef, ImageSource},
 };
 
-use crate::{node::backups::BackupTargets, rpc::fetch_image};
+use crate::node::backups::BackupTargets;
 
 /// The other members of the cluster, and the backups of their images.
 pub(crate) struct OtherNodes(pub(crate) BackupTargets);

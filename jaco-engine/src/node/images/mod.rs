@@ -23,12 +23,15 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_client::ImageTransfer;
+use jaco_control::{
+    rpc::{ImagePieces, IncomingImage, Membership, MissingParts, OwnImages},
+    updates::TagLookup,
+};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Digest, ImageOrigin, PrunedImage, PullPolicy, StoredImage, Timestamp},
 };
-use jaco_client::ImageTransfer;
-use jaco_control::updates::TagLookup;
 use jaco_runtime::{ContainerRuntime, RuntimeError, container::ImageRef};
 use tokio::{
     sync::{Semaphore, oneshot},
@@ -44,10 +47,7 @@ use self::{
     received::ReceivedImages,
 };
 pub(super) use self::{cleaner::NodeImageCleaner, members::OtherNodes};
-use crate::{
-    node::images::registries::{ClusterLogins, EngineTags},
-    rpc::{ImagePieces, IncomingImage, Membership, MissingParts, OwnImages},
-};
+use crate::node::images::registries::{ClusterLogins, EngineTags};
 
 /// Maximum number of other nodes to which this node sends an image at the same time.
 const MAX_RECEIVERS: usize = 2;

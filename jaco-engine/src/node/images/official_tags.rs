@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
-use jaco_api::{model::RegistryPath, sync::LockExt as _};
+use jaco_model::{model::RegistryPath, sync::LockExt as _};
 use tokio::time::Instant;
 
 /// Time for which an answer counts.

@@ -15,7 +15,7 @@ use std::{
 };
 
 use flate2::read::DeflateDecoder;
-use jaco_api::{
+use jaco_model::{
     convert::parse_digest,
     error::{ApiError, ErrorCode},
     model::Digest,
@@ -25,8 +25,6 @@ use jaco_api::{
 use sha2::{Digest as _, Sha256};
 use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::CancellationToken;
-
-use crate::durable;
 
 /// Space that must stay free for everything else on the disk.
 pub(super) const RESERVED_BYTES: u64 = 1 << 30;
@@ -200,7 +198,7 @@ impl ReceivedFiles {
         let digest = parse_digest("digest", &announced.digest)?;
         let remaining = announced.size.checked_sub(announced.offset);
         let remaining = remaining.ok_or_else(|| invalid("a file begins after its end"))?;
-        durable::create_private_directory(&self.directory).map_err(storage_error)?;
+        jaco_durable::create_private_directory(&self.directory).map_err(storage_error)?;
         self.check_space(remaining)?;
         let mut file = OpenOptions::new()
             .create(true)

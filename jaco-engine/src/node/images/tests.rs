@@ -6,12 +6,13 @@ use std::sync::{
 };
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use jaco_api::{
+use jaco_client::ImageTransfer;
+use jaco_control::rpc::{IncomingImage, OwnImages as _};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Digest, ImageOrigin, StoredImage},
     pb::{self, image_piece::Piece},
 };
-use jaco_client::ImageTransfer;
 use jaco_runtime::{
     RuntimeError,
     container::{ImageRef, TarStream},
@@ -20,7 +21,6 @@ use jaco_runtime::{
 use tokio::sync::watch;
 
 use super::EngineImages;
-use crate::rpc::{IncomingImage, OwnImages as _};
 
 fn incoming(name: &str, image: &StoredImage) -> IncomingImage {
     IncomingImage {

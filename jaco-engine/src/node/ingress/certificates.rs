@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use jaco_api::model::{CertificateSource, Digest, Domain};
+use jaco_control::{control::open_certificate, rpc::Membership};
 use jaco_ingress::CertStore;
+use jaco_model::model::{CertificateSource, Digest, Domain};
+use jaco_state::state::State;
 use tokio::time::sleep;
-
-use crate::{control::open_certificate, rpc::Membership, state::State};
 
 /// Pause before failed changes of the cache are retried.
 const RETRY_DELAY: Duration = Duration::from_secs(30);

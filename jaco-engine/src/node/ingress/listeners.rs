@@ -7,19 +7,17 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{model::Protocol, sync::replace_if_different};
 use jaco_ingress::{
     Ingress, Transport,
     l4::{Bounds, Port, Target},
 };
+use jaco_model::{model::Protocol, sync::replace_if_different};
+use jaco_state::state::port_name;
 use tokio::{task::JoinSet, time::timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::served::{ListenerErrors, NodeIngress};
-use crate::{
-    node::sockets::{NodeSockets, SocketKey},
-    state::port_name,
-};
+use crate::node::sockets::{NodeSockets, SocketKey};
 
 /// Names of the listeners for routes.
 const HTTP_LISTENERS: [&str; 2] = ["http", "https"];

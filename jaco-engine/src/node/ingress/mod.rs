@@ -1,7 +1,7 @@
 //! The ingress of a node: updates its routes, certificates and listeners from the newest state.
 //!
 //! In: the newest state. Out: traffic of clients, served by `jaco-ingress`. Certificates are obtained by the leader,
-//! in [`control`](crate::control).
+//! in [`control`](jaco_control::control).
 
 mod certificates;
 mod listeners;
@@ -14,10 +14,15 @@ mod status;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use jaco_api::model::{Challenge, Domain, MeshKind, Timestamp};
+use jaco_control::{control::open_certificate, rpc::Membership};
 use jaco_ingress::{
     Transport,
     tls::{TlsError, server_config},
+};
+use jaco_model::model::{Challenge, Domain, MeshKind, Timestamp};
+use jaco_raft::clock::Clock;
+use jaco_state::assignment::{
+    NodeFrontends, ServedCertificates, ServedFrontends, served_certificates, served_frontends,
 };
 use tokio::time::{sleep, timeout};
 
@@ -31,14 +36,6 @@ use self::{
 use super::{
     dependencies::NodeDependencies, network::mesh_api::MeshControllerWatch, sockets::NodeSockets,
     tasks::BackgroundTasks,
-};
-use crate::{
-    assignment::{
-        NodeFrontends, ServedCertificates, ServedFrontends, served_certificates, served_frontends,
-    },
-    clock::Clock,
-    control::open_certificate,
-    rpc::Membership,
 };
 use certificates::cache_certificates;
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use jaco_api::model::{DEFAULT_PAGE, MAINTENANCE_PAGE, PasswordScheme};
 use jaco_ingress::{
     IngressConfig,
     route::{AuthEndpoint, PassthroughTarget, RoutePolicies, RoutePolicy},
 };
+use jaco_model::model::{DEFAULT_PAGE, MAINTENANCE_PAGE, PasswordScheme};
+use jaco_state::assignment::{Entrance, ServedFrontends};
 
 use super::routes::{convert_proxy_protocol, list_reachable};
-use crate::assignment::{Entrance, ServedFrontends};
 
 /// Returns the policies for a configuration that was built from `served`, and moves its hashed passwords into them.
 pub(super) fn build_policies(

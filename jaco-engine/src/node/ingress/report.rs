@@ -2,16 +2,16 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::model::{Actor, Feature, NodeId};
+use jaco_control::rpc::Membership;
+use jaco_model::model::{Actor, Feature, NodeId};
+use jaco_raft::retry::Backoff;
+use jaco_state::{
+    command::{Command, UpdateNode},
+    state::{ClosedListeners, State},
+};
 use tokio::sync::watch;
 
 use super::served::ListenerErrors;
-use crate::{
-    command::{Command, UpdateNode},
-    retry::Backoff,
-    rpc::Membership,
-    state::{ClosedListeners, State},
-};
 
 /// Submits the closed listeners whenever they differ from those in the state, until the state machine stops.
 pub(super) async fn report_closed_listeners(

@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 
 use http::{HeaderName, HeaderValue};
-use jaco_api::model::{
-    HeaderChanges, RedirectSpec, RequestRate, RouteProtocol, RouteSettings, Sealed, Stickiness,
-};
 use jaco_ingress::route::{
     Credential, HeaderEdits, IngressRouteOptions, RateLimit, Redirect, Sticky, UpstreamProtocol,
 };
+use jaco_model::model::{
+    HeaderChanges, RedirectSpec, RequestRate, RouteProtocol, RouteSettings, Sealed, Stickiness,
+};
+use jaco_state::seal::{self, Keyring};
 use zeroize::Zeroizing;
-
-use crate::seal::{self, Keyring};
 
 /// Decrypts the passwords of routes once and keeps them in memory only.
 pub(crate) struct RoutePasswords {
@@ -121,7 +120,7 @@ fn convert_headers(changes: &HeaderChanges, passwords: &mut RoutePasswords) -> H
 mod tests {
     use std::time::Duration;
 
-    use jaco_api::model::{HeaderRules, Span};
+    use jaco_model::model::{HeaderRules, Span};
 
     use super::*;
 

@@ -2,20 +2,20 @@
 
 use std::{collections::BTreeMap, net::SocketAddr};
 
-use jaco_api::model::{Backend, Challenge, Protocol, ProxyProtocol, Timestamp};
 use jaco_ingress::{
     IngressConfig,
     l4::Target,
     proxy::ProxyHeader,
     route::{Route, Upstream},
 };
-
-use super::route_options::{RoutePasswords, convert_options};
-use crate::{
+use jaco_model::model::{Backend, Challenge, Protocol, ProxyProtocol, Timestamp};
+use jaco_state::{
     assignment::{Entrance, ServedFrontends},
-    node::sockets::SocketKey,
     state::Published,
 };
+
+use super::route_options::{RoutePasswords, convert_options};
+use crate::node::sockets::SocketKey;
 
 /// Returns the routes with the replicas that this node can reach. Replicas on other nodes need the mesh.
 /// `has_certificate` returns whether the ingress has a certificate for a domain.
@@ -135,13 +135,13 @@ pub(super) fn list_reachable(
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::{FrontPort, RouteDefinition, TlsMode};
-
-    use super::*;
-    use crate::{
+    use jaco_model::model::{FrontPort, RouteDefinition, TlsMode};
+    use jaco_state::{
         assignment::{NodeFrontends, RouteFrontend},
         seal::Keyring,
     };
+
+    use super::*;
 
     fn parse<T: std::str::FromStr<Err: std::fmt::Debug>>(text: &str) -> T {
         text.parse().unwrap()

@@ -7,12 +7,13 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::NodeName;
+use jaco_control::rpc::OwnEdge;
 use jaco_ingress::{Ingress, Limits, l4::Port, tls::Resolver};
+use jaco_model::model::NodeName;
 use tokio::sync::watch;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use crate::{node::sockets::NodeSockets, rpc::OwnEdge};
+use crate::node::sockets::NodeSockets;
 
 /// Time for the requests that are open when the node begins to stop. New ones are accepted meanwhile. It is short enough
 /// that a new version is ready within 30 seconds after the former one was told to stop.

@@ -3,11 +3,11 @@
 
 use std::{net::IpAddr, sync::Arc};
 
-use jaco_api::model::{Digest, Domain, Listener, ServedDomain, ServedRoute, ServedUpstream};
+use jaco_control::rpc::{OwnEdge, OwnServing};
 use jaco_ingress::proxy::RouteKey;
+use jaco_model::model::{Digest, Domain, Listener, ServedDomain, ServedRoute, ServedUpstream};
 
 use super::served::NodeIngress;
-use crate::rpc::{OwnEdge, OwnServing};
 
 impl OwnServing for NodeIngress {
     fn edge(&self) -> Option<Arc<dyn OwnEdge>> {
@@ -76,11 +76,11 @@ impl NodeIngress {
 mod tests {
     use std::collections::BTreeMap;
 
-    use jaco_api::model::TlsMode;
     use jaco_ingress::{
         Certificate, IngressConfig, Limits,
         route::{IngressRouteOptions, Route, Upstream},
     };
+    use jaco_model::model::TlsMode;
     use rcgen::{CertificateParams, KeyPair};
 
     use super::*;

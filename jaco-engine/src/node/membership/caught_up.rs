@@ -3,9 +3,8 @@
 
 use std::sync::Arc;
 
+use jaco_control::rpc::Membership;
 use tokio::sync::watch;
-
-use crate::rpc::Membership;
 
 /// Sets `caught_up` once, and keeps the channel open until the node stops.
 pub(crate) async fn report_caught_up(membership: Arc<Membership>, caught_up: watch::Sender<bool>) {

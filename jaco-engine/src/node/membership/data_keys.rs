@@ -3,11 +3,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use crate::{
+use jaco_control::rpc::Membership;
+use jaco_raft::{
     enrol,
     raft::{Peer, PeerAnswer, PeerQuery},
     retry::Backoff,
-    rpc::Membership,
 };
 
 /// Maximum time for another member to send its data keys.

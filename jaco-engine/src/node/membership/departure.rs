@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
+use jaco_state::scheduler::standby::Departure;
 use tokio::sync::watch;
 use tokio_util::task::{TaskTracker, task_tracker::TaskTrackerToken};
-
-use crate::scheduler::standby::Departure;
 
 /// The announcement of a departure to this node's own tasks. Clones are the same announcement.
 #[derive(Debug, Clone, Default)]

@@ -2,21 +2,21 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::{
+use jaco_control::rpc::Membership;
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{ClusterId, NodeId},
     pb,
 };
-
-use crate::{
+use jaco_raft::{
     clock::Clock,
     enrol,
-    node::{consensus::Consensus, error::NodeError, parts::NodeParts},
     pki::{Credentials, NodeFiles, NodeIdentity, SigningRequest},
     raft::{PeerAnswer, PeerQuery},
     retry::Backoff,
-    rpc::Membership,
 };
+
+use crate::node::{consensus::Consensus, error::NodeError, parts::NodeParts};
 
 /// Maximum time for the leader to sign a certificate.
 const SIGN_TIMEOUT: Duration = Duration::from_secs(5);

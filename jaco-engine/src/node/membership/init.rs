@@ -5,24 +5,26 @@
 //! from the state at the next start. So after a crash at any point, the node either has no cluster and
 //! `jaco cluster init` can be repeated, or it has one.
 
-use jaco_api::{
+use jaco_control::rpc::CreatedCluster;
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         Actor, Availability, ClusterId, Identity, Node, NodeCondition, NodeStatus, OperatorToken,
         Principal, Role,
     },
 };
+use jaco_raft::{
+    pki::{self, Authority, NodeFiles, PeerIdentity},
+    raft::Member,
+};
+use jaco_state::{
+    command::{Command, InitCluster},
+    seal,
+};
 use zeroize::Zeroizing;
 
 use super::{MembershipController, identity::append_ca_certificate};
-use crate::{
-    command::{Command, InitCluster},
-    node::{consensus::Consensus, error::NodeError, parts::FIRST_NODE_ID, status::host},
-    pki::{self, Authority, NodeFiles, PeerIdentity},
-    raft::Member,
-    rpc::CreatedCluster,
-    seal,
-};
+use crate::node::{consensus::Consensus, error::NodeError, parts::FIRST_NODE_ID, status::host};
 
 /// Everything that the first command of a new cluster needs.
 pub(crate) struct BootstrapState {

@@ -4,22 +4,22 @@
 //! answer is lost or the node crashes, the operator can retry with the same token. After the answer, the data
 //! keys, the certificate and the membership are written in the order in which the next start needs them.
 
-use jaco_api::{
+use jaco_control::rpc::Joined;
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{ClusterId, Node, NodeId},
     pb,
 };
-
-use super::MembershipController;
-use crate::{
+use jaco_raft::{
     enrol,
-    node::{data_dir::MemberFile, error::NodeError, status::host},
     pki::{JoinSecret, NodeFiles, NodeIdentity, SigningRequest},
     raft::Member,
-    rpc::Joined,
-    seal::Keyring,
 };
+use jaco_state::seal::Keyring;
+
+use super::MembershipController;
+use crate::node::{data_dir::MemberFile, error::NodeError, status::host};
 
 impl MembershipController {
     /// Joins the cluster that `peer` (`host:port`) belongs to.

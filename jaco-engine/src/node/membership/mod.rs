@@ -2,7 +2,7 @@
 //! its cluster again after that was restored from a backup.
 //!
 //! In: the [parts of the node](super::parts) and the data on disk. Out: a
-//! [`Membership`](crate::rpc::Membership) for the API, and running [tasks]. This module must not decide which
+//! [`Membership`](jaco_control::rpc::Membership) for the API, and running [tasks]. This module must not decide which
 //! nodes belong to the cluster.
 
 mod caught_up;

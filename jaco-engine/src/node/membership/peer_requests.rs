@@ -2,26 +2,25 @@
 
 use std::sync::Arc;
 
-use jaco_api::{
+use jaco_control::control::Sessions;
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::NodeId,
     pb,
 };
+use jaco_raft::{
+    clock::Clock,
+    enrol,
+    raft::{PeerAnswer, PeerQuery, PeerRequestHandler, RaftStatus},
+};
+use jaco_state::{seal::Keyring, state::State};
 use tokio::time::Instant;
 
 use super::{
     starts::{Claim, DaemonStarts},
     successor::SuccessorCluster,
 };
-use crate::{
-    clock::Clock,
-    control::Sessions,
-    enrol,
-    node::error::NodeError,
-    raft::{PeerAnswer, PeerQuery, PeerRequestHandler, RaftStatus},
-    seal::Keyring,
-    state::State,
-};
+use crate::node::error::NodeError;
 
 /// Answers other members from this node's sessions, keys and state.
 pub(crate) struct NodePeerRequestHandler {

@@ -6,15 +6,15 @@
 
 use std::time::Duration;
 
-use jaco_api::error::{ApiError, ErrorCode};
-
-use super::MembershipController;
-use crate::{
-    node::{data_dir::MemberFile, error::NodeError},
+use jaco_control::rpc::Membership;
+use jaco_model::error::{ApiError, ErrorCode};
+use jaco_raft::{
     pki::{CaPin, JoinSecret, NodeFiles, token_digest},
     raft::{RaftError, storage::Cell},
-    rpc::Membership,
 };
+
+use super::MembershipController;
+use crate::node::{data_dir::MemberFile, error::NodeError};
 
 /// Maximum time for the present cluster to tell which join tokens it has issued.
 const PRESENT_STATE_TIMEOUT: Duration = Duration::from_secs(3);

@@ -6,19 +6,17 @@
 use std::{net::SocketAddr, time::Duration};
 
 use futures::{StreamExt as _, stream::FuturesUnordered};
-use jaco_api::{
+use jaco_control::control::{HEARTBEAT, LEASE};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::NodeName,
     pb,
 };
+use jaco_raft::raft::{Member, Peer, PeerAnswer, PeerQuery};
 use tokio::time::{Instant, sleep};
 
 use super::session::heartbeat;
-use crate::{
-    control::{HEARTBEAT, LEASE},
-    node::consensus::Consensus,
-    raft::{Member, Peer, PeerAnswer, PeerQuery},
-};
+use crate::node::consensus::Consensus;
 
 /// Maximum time for the members to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);

@@ -11,19 +11,19 @@ use std::{
 };
 
 use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
-use jaco_api::{error::ApiError, model::NodeName, pb, sync::replace_if_different};
+use jaco_control::{
+    control::{HEARTBEAT, Lease},
+    rpc::Membership,
+};
+use jaco_model::{error::ApiError, model::NodeName, pb, sync::replace_if_different};
+use jaco_raft::raft::{Member, Peer, PeerAnswer, PeerQuery};
 use tokio::{
     sync::watch,
     time::{Instant, MissedTickBehavior},
 };
 
 use super::restart::RestartAnnouncement;
-use crate::{
-    control::{HEARTBEAT, Lease},
-    node::{monitoring::traffic::HeartbeatReporter, watchdog::LoopProbe},
-    raft::{Member, Peer, PeerAnswer, PeerQuery},
-    rpc::Membership,
-};
+use crate::node::{monitoring::traffic::HeartbeatReporter, watchdog::LoopProbe};
 
 /// Maximum time for an answer to a heartbeat.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(900);

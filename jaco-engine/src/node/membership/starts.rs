@@ -10,10 +10,9 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{model::NodeId, sync::LockExt as _};
+use jaco_control::control::LEASE;
+use jaco_model::{model::NodeId, sync::LockExt as _};
 use tokio::time::Instant;
-
-use crate::control::LEASE;
 
 /// Time for which two daemons must have sent heartbeats as the same node to count as two hosts. A late heartbeat of a
 /// daemon that was just killed must not count.

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     pb,
     sync::LockExt as _,

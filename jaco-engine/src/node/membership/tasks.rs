@@ -3,9 +3,19 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use jaco_api::{
+use jaco_control::{
+    admission::Peer,
+    control::{Control, ControlOptions, Issuer, Proposer, ServedProtocols, TakeBackup},
+    rpc::{self, ClusterKeys, Gate, Membership},
+};
+use jaco_model::{
     model::{Assignment, ClusterId, NodeName},
     pb,
+};
+use jaco_raft::{
+    pki::{self, ClientAuth, NodeFiles, PeerIdentity},
+    raft::{Member, Peer as GroupPeer, PeerServer},
+    retry::Backoff,
 };
 use jaco_runtime::{
     ContainerRuntime,
@@ -19,47 +29,39 @@ use super::{
     identity::{CertificateRenewal, NodeCertificate},
     session::{HeartbeatSender, MembershipEnd},
 };
-use crate::{
-    admission::Peer,
-    control::{Control, ControlOptions, Issuer, Proposer, ServedProtocols, TakeBackup},
-    node::{
-        backups::BackupTargets,
-        containers::{
-            assignments::{AgentPermission, AppliedAssignment, sync_assignment},
-            contents::sync_contents,
-            draining::DrainProbe,
-            engine_memory::RememberingEngine,
-            fence_record::FenceRecordFile,
-            fencing::Fencing,
-            leftovers::LeftoverRemoval,
-            offline::guide_starts,
-            reports::submit_reports,
-            volumes::{inventory::NodeVolumes, report_volumes},
-            writer_fence::WriterFence,
-        },
-        dependencies::NodeDependencies,
-        edge,
-        error::NodeError,
-        images::{NodeImageCleaner, OtherNodes, registries::ClusterLogins},
-        ingress,
-        monitoring::{QuorumWatch, track_problems, traffic::HeartbeatReporter},
-        network::{self, NetworkTasks},
-        parts::NodeParts,
-        repos,
-        status::{
-            disk::{watch_data_disk, watch_engine_disks},
-            load::measure_load,
-            readiness::Readiness,
-            report::{NodeStatusReporter, report_node_status},
-        },
-        tasks::BackgroundTasks,
-        transfers::NodeTransfers,
-        upgrades::audit::follow_upgrades,
+use crate::node::{
+    backups::BackupTargets,
+    containers::{
+        assignments::{AgentPermission, AppliedAssignment, sync_assignment},
+        contents::sync_contents,
+        draining::DrainProbe,
+        engine_memory::RememberingEngine,
+        fence_record::FenceRecordFile,
+        fencing::Fencing,
+        leftovers::LeftoverRemoval,
+        offline::guide_starts,
+        reports::submit_reports,
+        volumes::{inventory::NodeVolumes, report_volumes},
+        writer_fence::WriterFence,
     },
-    pki::{self, ClientAuth, NodeFiles, PeerIdentity},
-    raft::{Member, Peer as GroupPeer, PeerServer},
-    retry::Backoff,
-    rpc::{self, ClusterKeys, Gate, Membership},
+    dependencies::NodeDependencies,
+    edge,
+    error::NodeError,
+    images::{NodeImageCleaner, OtherNodes, registries::ClusterLogins},
+    ingress,
+    monitoring::{QuorumWatch, track_problems, traffic::HeartbeatReporter},
+    network::{self, NetworkTasks},
+    parts::NodeParts,
+    repos,
+    status::{
+        disk::{watch_data_disk, watch_engine_disks},
+        load::measure_load,
+        readiness::Readiness,
+        report::{NodeStatusReporter, report_node_status},
+    },
+    tasks::BackgroundTasks,
+    transfers::NodeTransfers,
+    upgrades::audit::follow_upgrades,
 };
 
 /// Number of reports that are buffered from the runtime agent.

@@ -2,21 +2,19 @@
 
 use std::{io, net::SocketAddr, os::fd::OwnedFd, time::Duration};
 
-use jaco_api::model::Protocol;
+use jaco_model::model::Protocol;
+use jaco_raft::retry::Backoff;
 use tokio::{
     net::TcpListener,
     time::{Instant, sleep},
 };
 
-use crate::{
-    node::{
-        config::NodeConfig,
-        error::NodeError,
-        sockets::{
-            NodeSockets, SocketKey, bind_socket, local_address, start_listening, stop_listening,
-        },
+use crate::node::{
+    config::NodeConfig,
+    error::NodeError,
+    sockets::{
+        NodeSockets, SocketKey, bind_socket, local_address, start_listening, stop_listening,
     },
-    retry::Backoff,
 };
 
 /// Maximum time to wait for a port that is in use.

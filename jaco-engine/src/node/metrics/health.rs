@@ -2,19 +2,19 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use jaco_api::{model::NodeCondition, sync::LockExt as _};
-use prometheus_client::metrics::MetricType;
-
-use super::{NodeObserver, text::MetricsEncoder};
-use crate::{
-    node::monitoring::LatestUsage,
-    rpc::list_symptoms,
+use jaco_control::rpc::list_symptoms;
+use jaco_model::{model::NodeCondition, sync::LockExt as _};
+use jaco_state::{
     state::State,
     summary::{
         self,
         problems::{Symptom, consult_records, fold_symptoms},
     },
 };
+use prometheus_client::metrics::MetricType;
+
+use super::{NodeObserver, text::MetricsEncoder};
+use crate::node::monitoring::LatestUsage;
 
 type GaugeLabels = Vec<(&'static str, String)>;
 

@@ -18,14 +18,15 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{
+use jaco_control::rpc::Membership;
+use jaco_ingress::proxy::{RouteKey, RouteStats};
+use jaco_model::{
     model::{
         CopyRole, DeploymentName, MeshStatus, NodeName, ReplicaState, ServiceName,
         VolumeBackupStatus, VolumeCopy, VolumeExposure,
     },
     pb,
 };
-use jaco_ingress::proxy::{RouteKey, RouteStats};
 use jaco_net::dns::QueryOutcome;
 use prometheus_client::metrics::histogram::Histogram;
 use tokio::{
@@ -44,7 +45,7 @@ use super::{
     ingress::served::NodeIngress, network::mesh_api::MeshControllerWatch,
     status::readiness::Readiness,
 };
-use crate::{backup::schedule::last_backup, rpc::Membership};
+use crate::backup::schedule::last_backup;
 
 /// Maximum time for an answer of the mesh device.
 const MESH_DEVICE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -97,7 +98,7 @@ pub(crate) struct NodeObserver {
     pub(crate) mesh: MeshControllerWatch,
     pub(crate) counters: Arc<NodeCounters>,
     pub(crate) monitoring: Arc<super::monitoring::NodeMonitoring>,
-    pub(crate) clock: Arc<dyn crate::clock::Clock>,
+    pub(crate) clock: Arc<dyn jaco_raft::clock::Clock>,
     pub(crate) node_ingress: NodeIngress,
 }
 
@@ -176,7 +177,7 @@ fn read_member(membership: &Membership) -> MemberMetrics {
             .collect(),
         backup: state.backup_settings().schedule.as_ref().and_then(|_| last_backup(&state)),
         backup_failures: membership.board.backups().map_or(0, |task| task.failures),
-        run_failures: crate::summary::last_run_failures(&state),
+        run_failures: jaco_state::summary::last_run_failures(&state),
         volume_backups: state.backup_statuses().cloned().collect(),
         exposure: state.assess_volumes(),
         standing_copies: state

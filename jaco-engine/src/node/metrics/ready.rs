@@ -1,11 +1,9 @@
 //! Decides whether a node can do its work. Pure.
 
-use jaco_api::model::{Node, NodeCondition};
+use jaco_model::model::{Node, NodeCondition};
+use jaco_raft::raft::{RaftError, RaftStatus};
 
-use crate::{
-    node::status::readiness::Readiness,
-    raft::{RaftError, RaftStatus},
-};
+use crate::node::status::readiness::Readiness;
 
 /// The reason why a node is not ready, as text for operators.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -81,7 +79,7 @@ pub(super) fn check(inputs: &ReadinessInputs<'_>) -> Result<(), NotReady> {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::{Availability, NodeId};
+    use jaco_model::model::{Availability, NodeId};
 
     use super::*;
     use crate::testing::builders::node;
@@ -112,7 +110,8 @@ mod tests {
     #[test]
     fn a_full_disk_is_named_and_needs_no_restart() {
         let source = std::io::ErrorKind::StorageFull.into();
-        let full = crate::raft::storage::StorageError::DiskFull { path: "raft/log".into(), source };
+        let full =
+            jaco_raft::raft::storage::StorageError::DiskFull { path: "raft/log".into(), source };
         let result =
             check_with(|_, raft, _, _| raft.fault = Some(RaftError::Storage(full.into()).into()));
         let expected = "the disk of the data directory is full: no space is left to write raft/log";

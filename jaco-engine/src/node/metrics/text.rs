@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use jaco_api::model::{MeshStatus, VolumeBackupStatus, VolumeCopy, VolumeExposure};
+use jaco_model::model::{MeshStatus, VolumeBackupStatus, VolumeCopy, VolumeExposure};
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeMetric as _, text::encode},
@@ -244,14 +244,14 @@ pub(super) fn gauge_value(value: u64) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::{MeshKey, MeshKind, MeshPeerStatus};
     use jaco_ingress::proxy::{RouteKey, RouteStats};
     use jaco_net::dns::QueryOutcome;
 
+    use jaco_model::model::{MeshKey, MeshKind, MeshPeerStatus};
+    use jaco_raft::submit::commit_times;
     use jaco_state::testing::builders::transfer;
 
     use super::*;
-    use crate::submit::commit_times;
 
     fn snapshot() -> MetricsSnapshot {
         MetricsSnapshot {
@@ -320,7 +320,7 @@ mod tests {
             commits,
             replicas: BTreeMap::from([("failed", 1), ("running", 4)]),
             certificates: [("shop.example".to_owned(), 1_800_000_000)].into(),
-            backup: Some(jaco_api::pb::ScheduledBackup {
+            backup: Some(jaco_model::pb::ScheduledBackup {
                 taken_at: 1_800_000_000_123,
                 index: 40,
                 bytes: 41_279,

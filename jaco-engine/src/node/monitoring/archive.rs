@@ -11,7 +11,7 @@ use futures::{
     StreamExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
 };
-use jaco_api::{
+use jaco_model::{
     model::{ContainerLabels, ReplicaId, Timestamp},
     pb,
 };

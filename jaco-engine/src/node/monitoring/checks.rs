@@ -10,15 +10,17 @@ use std::{
 };
 
 use futures::{StreamExt, stream::FuturesUnordered};
-use jaco_api::{
+use jaco_control::rpc::Membership;
+use jaco_ingress::{Ingress, proxy::CheckFailure};
+use jaco_model::{
     model::{NodeCondition, NodeId, ProblemSubject, RolloutPhase, RouteCheck, Timestamp},
     sync::LockExt,
 };
-use jaco_ingress::{Ingress, proxy::CheckFailure};
+use jaco_raft::clock::Clock;
+use jaco_state::state::State;
 use tokio::time::{Instant, sleep};
 
 use super::NodeMonitoring;
-use crate::{clock::Clock, rpc::Membership, state::State};
 
 /// The time between two looks at the schedule, and between the checks during a rollout, which needs
 /// enough requests to judge a version.

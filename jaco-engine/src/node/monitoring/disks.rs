@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use jaco_api::model::{Actor, Feature, NodeDisk};
+use jaco_control::rpc::Membership;
+use jaco_model::model::{Actor, Feature, NodeDisk};
 use jaco_runtime::ContainerRuntime;
-
-use crate::{command::UpdateMonitoring, rpc::Membership, state::State};
+use jaco_state::{command::UpdateMonitoring, state::State};
 
 /// The used share at which a disk is reported.
 const REPORT_SHARE: f32 = 0.9;

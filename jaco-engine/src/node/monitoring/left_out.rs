@@ -9,7 +9,7 @@ pub(super) mod archive {
         StreamExt as _,
         stream::{self, BoxStream},
     };
-    use jaco_api::pb;
+    use jaco_model::pb;
     use jaco_runtime::ContainerRuntime;
 
     use crate::node::optional::OptionalPart;
@@ -48,7 +48,7 @@ pub(super) mod archive {
 pub(super) mod usage {
     use std::{collections::BTreeMap, path::Path};
 
-    use jaco_api::model::{Timestamp, UsagePoint};
+    use jaco_model::model::{Timestamp, UsagePoint};
 
     /// Discards the samples, which the metrics still need. It cannot be read.
     pub(crate) struct UsageStore;
@@ -71,7 +71,7 @@ pub(super) mod usage {
 
 #[cfg(not(feature = "notifications"))]
 pub(super) mod senders {
-    use jaco_api::model::{
+    use jaco_model::model::{
         MessageOrigin, NotificationChannel, NotificationKind, QueuedMessage, Timestamp,
     };
 

@@ -21,7 +21,8 @@ use std::{
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use jaco_api::{
+use jaco_control::rpc::OwnMonitoring;
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{MessageOrigin, Notification, NotificationChannel, UsageHistory, UsagePoint},
     pb,
@@ -32,6 +33,7 @@ use jaco_monitoring::notifications as senders;
 #[cfg(feature = "usage-history")]
 use jaco_monitoring::usage;
 use jaco_runtime::ContainerRuntime;
+use jaco_state::state::State;
 
 #[cfg(not(feature = "log-archive"))]
 use self::left_out::archive;
@@ -40,7 +42,6 @@ use self::left_out::senders;
 #[cfg(not(feature = "usage-history"))]
 use self::left_out::usage;
 pub(super) use self::{quorum::QuorumWatch, tracking::track_problems};
-use crate::{rpc::OwnMonitoring, state::State};
 
 /// The last measurements, for the metrics.
 #[derive(Debug, Clone, Default)]

@@ -2,20 +2,19 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use jaco_api::model::{Actor, NotificationKind, Sealed};
+use jaco_control::rpc::{Membership, open_channel};
+use jaco_model::model::{Actor, NotificationKind, Sealed};
+use jaco_raft::{clock::Clock, retry::Backoff};
+use jaco_state::{
+    command::UpdateMonitoring,
+    state::{State, StoredTarget},
+};
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
     NodeMonitoring,
     senders::{self, ChannelError},
-};
-use crate::{
-    clock::Clock,
-    command::UpdateMonitoring,
-    retry::Backoff,
-    rpc::{Membership, open_channel},
-    state::{State, StoredTarget},
 };
 
 /// The time after which a new leader, or a new target, gets its deliveries.

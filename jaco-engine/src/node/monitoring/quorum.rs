@@ -11,8 +11,15 @@ use std::{
 };
 
 use futures::future::join_all;
-use jaco_api::model::{
+use jaco_control::rpc::{Membership, find_missing_leader, open_channel};
+use jaco_model::model::{
     ClusterProblem, Feature, Notification, NotificationKind, QueuedMessage, Timestamp,
+};
+use jaco_raft::clock::Clock;
+use jaco_state::{
+    command::{ProblemChange, UpdateMonitoring},
+    state::{OpenProblem, State},
+    summary::problems::HOLD_TIME,
 };
 use tokio::time::{Instant, sleep};
 
@@ -20,13 +27,6 @@ use super::{
     NodeMonitoring,
     notifier::{REFUSAL_DELAY, submit},
     senders,
-};
-use crate::{
-    clock::Clock,
-    command::{ProblemChange, UpdateMonitoring},
-    rpc::{Membership, find_missing_leader, open_channel},
-    state::{OpenProblem, State},
-    summary::problems::HOLD_TIME,
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);

@@ -2,12 +2,15 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::{
+use jaco_control::rpc::Membership;
+use jaco_ingress::proxy::Ingress;
+use jaco_model::{
     model::{Timestamp, USAGE_RESOLUTIONS},
     sync::LockExt as _,
 };
-use jaco_ingress::proxy::Ingress;
+use jaco_raft::clock::Clock;
 use jaco_runtime::ContainerRuntime;
+use jaco_state::state::State;
 use tokio::{
     task::spawn_blocking,
     time::{sleep, timeout},
@@ -18,7 +21,6 @@ use super::{
     disks::{measure_disks, report_disks},
     sampler::{UsageSample, UsageSampler},
 };
-use crate::{clock::Clock, durable, rpc::Membership, state::State};
 
 /// The step of the finest resolution.
 const SAMPLE_INTERVAL_MS: u64 = USAGE_RESOLUTIONS[0].0.0;
@@ -80,7 +82,7 @@ impl NodeMonitoring {
         membership: &Membership,
         state: &State,
     ) {
-        let data_dir = durable::directory_of(&self.directory);
+        let data_dir = jaco_durable::directory_of(&self.directory);
         let Some(disks) = measure_disks(runtime, data_dir).await else { return };
         self.latest.lock_anyway().disks =
             disks.iter().map(|usage| (usage.disk.label(), usage.used_share)).collect();

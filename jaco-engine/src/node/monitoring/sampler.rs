@@ -2,12 +2,11 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use jaco_api::model::{NodeId, Timestamp, UsagePoint};
 use jaco_ingress::proxy::{Ingress, RouteKey};
+use jaco_model::model::{NodeId, Timestamp, UsagePoint};
 use jaco_runtime::{ContainerRuntime, container::Stats, pressure::NodeSampler};
+use jaco_state::state::State;
 use tokio::time::{Instant, timeout};
-
-use crate::state::State;
 
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The position of 5xx among a route's counters, which begin with 1xx.

@@ -2,15 +2,17 @@
 
 use std::{sync::Arc, time::Duration};
 
+use jaco_control::{
+    control::Sessions,
+    rpc::{Api, Membership, check_remedies_for_message, list_symptoms, silent_for},
+};
+use jaco_state::{
+    command::{ProblemChange, UpdateMonitoring},
+    summary::problems::ProblemTracker,
+};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::notifier::{is_leader, submit};
-use crate::{
-    command::{ProblemChange, UpdateMonitoring},
-    control::Sessions,
-    rpc::{Api, Membership, check_remedies_for_message, list_symptoms, silent_for},
-    summary::problems::ProblemTracker,
-};
 
 /// The time between two checks if the state does not change.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);

@@ -7,19 +7,21 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{
+use jaco_control::rpc::Membership;
+use jaco_model::{
     build,
     model::{ProblemSubject, ReplicaId, RequestOutcomes, Timestamp},
     pb,
     sync::LockExt,
 };
-use jaco_state::traffic::{TrafficReport, find_judged_version};
+use jaco_raft::{clock::Clock, raft::StateDigester};
+use jaco_state::{
+    state::State,
+    traffic::{TrafficReport, find_judged_version},
+};
 
 use super::{NodeMonitoring, checks::CheckResults};
-use crate::{
-    clock::Clock, node::ingress::served::NodeIngress, raft::StateDigester, rpc::Membership,
-    state::State,
-};
+use crate::node::ingress::served::NodeIngress;
 
 /// A wall clock that moves by less than this against the monotonic one has only been adjusted.
 const MIN_JUMP_MS: u64 = 5_000;

@@ -1,6 +1,6 @@
 //! Derives the bridges of this node, and which of them the container engine has created. Pure.
 
-use jaco_api::model::{NetworkId, NetworkSpec, NodeNetwork, NodeNetworkConfig};
+use jaco_model::model::{NetworkId, NetworkSpec, NodeNetwork, NodeNetworkConfig};
 use jaco_net::BridgeLink;
 use jaco_runtime::container::{Network, label};
 
@@ -38,7 +38,7 @@ fn build_bridge(network: &NodeNetwork) -> Option<BridgeLink> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use jaco_api::model::AssignedSubnet;
+    use jaco_model::model::AssignedSubnet;
 
     use super::*;
 

@@ -2,8 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::model::{ClusterId, NodeNetworkConfig};
+use jaco_model::model::{ClusterId, NodeNetworkConfig};
 use jaco_net::{BridgeChange, Bridges, NetError};
+use jaco_raft::retry::Backoff;
 use jaco_runtime::{ContainerRuntime, RuntimeError, container::Network, spec::cluster_labels};
 use tokio::{sync::watch, time::sleep};
 
@@ -12,7 +13,6 @@ use super::{
     firewall::Isolation,
     resync::ResyncTrigger,
 };
-use crate::retry::Backoff;
 
 /// Changes within this time are handled together.
 const COALESCE_DELAY: Duration = Duration::from_millis(50);

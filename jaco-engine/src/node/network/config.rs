@@ -2,18 +2,16 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use jaco_api::{
+use jaco_control::rpc::Membership;
+use jaco_model::{
     model::{NodeName, NodeNetworkConfig, Protocol},
     sync::replace_if_different,
 };
+use jaco_state::assignment::{NameServers, name_servers, node_network_config};
 use tokio::{sync::watch, time::sleep};
 
 use super::silent_nodes::avoid_nodes;
-use crate::{
-    assignment::{NameServers, name_servers, node_network_config},
-    node::containers::documents::OpenedDocuments,
-    rpc::Membership,
-};
+use crate::node::containers::documents::OpenedDocuments;
 
 /// Changes within this time are handled together.
 const COALESCE_DELAY: Duration = Duration::from_millis(20);

@@ -6,12 +6,12 @@ use std::{
     sync::Arc,
 };
 
-use jaco_api::model::{NodeName, NodeNetworkConfig};
+use jaco_model::model::{NodeName, NodeNetworkConfig};
 use jaco_net::dns::{DnsSockets, Listening, Names, QueryCounters, Resolver, Responders, Zone};
+use jaco_state::assignment::NameServers;
 use tokio::sync::watch;
 
 use super::{dns_forwarders::build_container_forwarders, dns_zone::Naming, plan::SharedNetworks};
-use crate::assignment::NameServers;
 
 /// The gateways where the DNS server listens, and the errors of those where it cannot.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

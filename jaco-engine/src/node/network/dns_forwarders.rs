@@ -2,11 +2,11 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use jaco_api::model::{NetworkId, NodeNetworkConfig, ReplicaId};
+use jaco_model::model::{NetworkId, NodeNetworkConfig, ReplicaId};
 use jaco_net::dns::ContainerForwarders;
+use jaco_state::assignment::NameServers;
 
 use super::dns_zone::DNS_PORT;
-use crate::assignment::NameServers;
 
 /// Returns the DNS forwarders of this node's containers. The host sends the queries in place of the container,
 /// so it uses no server that the container itself could not reach: no container in another network, and no node

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{NetworkId, NodeNetworkConfig, NodeNetworkService, ReplicaId, ServiceName};
+use jaco_model::model::{NetworkId, NodeNetworkConfig, NodeNetworkService, ReplicaId, ServiceName};
 use jaco_net::dns::{
     Bridge, Container, Endpoint, FORWARDER_TIMEOUT, Forwarders, NamedPort, NamedReplica,
     NamedService, Names,
@@ -92,9 +92,9 @@ fn gateways(network_config: &NodeNetworkConfig) -> BTreeSet<IpAddr> {
 
 fn build_container(
     id: &ReplicaId,
-    addresses: &std::collections::BTreeMap<jaco_api::model::NetworkName, IpAddr>,
+    addresses: &std::collections::BTreeMap<jaco_model::model::NetworkName, IpAddr>,
 ) -> Container {
-    let of = |network: &jaco_api::model::NetworkName| NetworkId {
+    let of = |network: &jaco_model::model::NetworkName| NetworkId {
         deployment: id.deployment.clone(),
         network: network.clone(),
     };

@@ -6,7 +6,8 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use jaco_api::model::{Check, Finding, after_repair};
+use jaco_control::{mount_table::PathRestriction, rpc::Doctor};
+use jaco_model::model::{Check, Finding, after_repair};
 use jaco_net::{
     Firewall, MeshDevice,
     doctor::{
@@ -21,7 +22,7 @@ use jaco_runtime::{
 use tokio::{sync::watch, time::Instant};
 
 use super::mesh::Mesh;
-use crate::{mount_table::PathRestriction, node::mounts::MountReader, rpc::Doctor};
+use crate::node::mounts::MountReader;
 
 /// Maximum time for an answer of the container engine.
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -186,7 +187,7 @@ impl NodeDoctor {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::FindingOutcome;
+    use jaco_model::model::FindingOutcome;
     use jaco_net::{Loaded, NetError, NoFirewall, Ruleset, testing::FakeFirewall};
     use jaco_runtime::testing::FakeRuntime;
 
@@ -235,7 +236,7 @@ mod tests {
             Arc::new(ManagedRules { firewall: Arc::clone(&firewall), caught_up: true });
         let (managed_network, managed_network_watch) = watch::channel(Some(rules_task));
         let doctor = NodeDoctor {
-            read_mounts: Arc::new(crate::mount_table::MountTable::from_process),
+            read_mounts: Arc::new(jaco_control::mount_table::MountTable::from_process),
             runtime: Arc::new(runtime.clone()),
             firewall: Arc::<FakeFirewall>::clone(&firewall),
             mesh: None,

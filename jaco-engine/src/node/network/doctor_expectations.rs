@@ -1,6 +1,6 @@
 //! Builds the configuration that the doctor expects in the kernel of this node. Pure.
 
-use jaco_api::model::{MeshKey, NodeNetworkConfig};
+use jaco_model::model::{MeshKey, NodeNetworkConfig};
 use jaco_net::{
     InterfaceName,
     doctor::{DesiredMesh, DesiredNetwork, DesiredPeer, PROBE_PORT, Serving},

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use jaco_api::model::NodeNetworkConfig;
+use jaco_model::model::NodeNetworkConfig;
 use jaco_net::doctor::{DesiredNetwork, ProbeResponder};
 use tokio::sync::watch;
 

@@ -7,12 +7,18 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{
+use jaco_control::rpc::Membership;
+use jaco_model::{
     model::{Actor, AuditKind, NodeNetworkConfig},
     sync::replace_if_different,
 };
 use jaco_net::{EngineChains, Firewall, NetError, PortTargets, Ruleset};
+use jaco_raft::retry::Backoff;
 use jaco_runtime::reconcile::EngineStatus;
+use jaco_state::{
+    command::{Command, RecordAudit},
+    state::payload,
+};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, sleep_until},
@@ -23,13 +29,7 @@ use super::{
     mesh::Mesh,
     resync::ResyncTrigger,
 };
-use crate::{
-    command::{Command, RecordAudit},
-    node::metrics::counters::NodeCounters,
-    retry::Backoff,
-    rpc::Membership,
-    state::payload,
-};
+use crate::node::metrics::counters::NodeCounters;
 
 /// Minimum time between two loads of the rules. Replicas start and stop in bursts, and each load is itself
 /// announced as a change.

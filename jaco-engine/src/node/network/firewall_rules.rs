@@ -5,10 +5,10 @@ use std::{
     net::IpAddr,
 };
 
-use crate::state::State;
 use ipnet::IpNet;
-use jaco_api::model::{NetworkId, NetworkName, NodeNetworkConfig, NodeNetworkService};
+use jaco_model::model::{NetworkId, NetworkName, NodeNetworkConfig, NodeNetworkService};
 use jaco_net::{Bridge, IngressPort, InterfaceName, MeshLink, PortTargets, Ruleset};
+use jaco_state::state::State;
 
 use super::{
     mesh::Mesh,

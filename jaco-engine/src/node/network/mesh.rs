@@ -6,11 +6,12 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{MeshFacts, MeshKey, NodeNetworkConfig, NodeNetworkMember};
+use jaco_model::model::{MeshFacts, MeshKey, NodeNetworkConfig, NodeNetworkMember};
 use jaco_net::{
     MeshDevice, NetError, PrivateKey,
     mesh::{INTERFACE, mtu::mesh_mtu},
 };
+use jaco_raft::retry::Backoff;
 use tokio::{net::UdpSocket, sync::watch, time::sleep};
 
 use super::{
@@ -18,7 +19,6 @@ use super::{
     mesh_plan::{build_mesh_config, peer_addresses},
     resync::ResyncTrigger,
 };
-use crate::retry::Backoff;
 
 /// The discard port (RFC 863): the receiver ignores these packets.
 const DISCARD_PORT: u16 = 9;

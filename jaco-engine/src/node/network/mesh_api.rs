@@ -6,20 +6,18 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_control::rpc::{Membership, OwnMesh};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Actor, MeshKey, MeshKeyRotation, MeshStatus, NodeName, NodeNetworkConfig},
 };
+use jaco_state::state::State;
 use tokio::{
     sync::{Mutex, watch},
     time::timeout,
 };
 
 use super::{mesh::Mesh, mesh_key::MeshKeyStore, mesh_status::build_mesh_status};
-use crate::{
-    rpc::{Membership, OwnMesh},
-    state::State,
-};
 
 /// Maximum time until the replicated state contains a new key.
 const KEY_ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_secs(10);

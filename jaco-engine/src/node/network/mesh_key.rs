@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use jaco_api::model::{Actor, MeshFacts, MeshKey};
+use jaco_model::model::{Actor, MeshFacts, MeshKey};
 use jaco_net::{
     PrivateKey,
     mesh::{KeyFile, KeyFileError},
@@ -120,7 +120,7 @@ impl MeshKeyStore {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::MeshKind;
+    use jaco_model::model::MeshKind;
 
     use super::*;
 

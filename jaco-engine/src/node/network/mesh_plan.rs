@@ -7,7 +7,7 @@ use std::{
 };
 
 use ipnet::IpNet;
-use jaco_api::model::{MeshKey, NodeNetworkConfig, NodeNetworkMember};
+use jaco_model::model::{MeshKey, NodeNetworkConfig, NodeNetworkMember};
 use jaco_net::{MeshConfig, MeshPeer};
 
 /// Interval of keepalive packets. It is short enough for the NAT of common home routers.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::model::{MeshKey, MeshPeerStatus, MeshStatus, NodeNetworkConfig, Span};
+use jaco_model::model::{MeshKey, MeshPeerStatus, MeshStatus, NodeNetworkConfig, Span};
 use jaco_net::PeerStatus;
 
 use super::mesh::Mesh;

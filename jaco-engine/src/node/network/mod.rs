@@ -39,11 +39,13 @@ mod tests;
 
 use std::{net::IpAddr, path::PathBuf, sync::Arc};
 
-use jaco_api::model::{Actor, MeshKey, NodeName, NodeNetworkConfig, Protocol};
+use jaco_control::rpc::Membership;
+use jaco_model::model::{Actor, MeshKey, NodeName, NodeNetworkConfig, Protocol};
 use jaco_net::mesh::KeyFile;
 use jaco_runtime::reconcile::{
     EngineStatus, NetworkProgress, NetworkReadiness, NetworkReadinessWatch,
 };
+use jaco_state::assignment::NameServers;
 use tokio::sync::{Mutex, watch};
 
 use self::{
@@ -63,7 +65,6 @@ use self::{
     silent_nodes::detect_silent_nodes,
 };
 use super::{dependencies::NodeDependencies, error::NodeError, tasks::BackgroundTasks};
-use crate::{assignment::NameServers, rpc::Membership};
 
 /// The network tasks of a member before their start, with the channels that other tasks read.
 pub(super) struct NetworkTasks {

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ipnet::IpNet;
-use jaco_api::model::{
+use jaco_model::model::{
     NetworkId, NodeNetwork, NodeNetworkConfig, NodeNetworkReplica, NodeNetworkService, Slot,
 };
 

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use jaco_api::{model::NodeNetworkConfig, sync::replace_if_different};
+use jaco_control::rpc::Membership;
+use jaco_model::{model::NodeNetworkConfig, sync::replace_if_different};
 use jaco_runtime::reconcile::NetworkProgress;
 use tokio::sync::watch;
 
 use super::dns::DnsListenerStatus;
-use crate::rpc::Membership;
 
 /// The parts of the network that containers need to connect to each other.
 pub(crate) struct NetworkProgressInputs {
@@ -88,7 +88,8 @@ mod tests {
         let network_config = |index| {
             let node = world.state().nodes().next().unwrap().id;
             let network_config =
-                crate::assignment::node_network_config(world.state(), node, &NoDocuments).unwrap();
+                jaco_state::assignment::node_network_config(world.state(), node, &NoDocuments)
+                    .unwrap();
             Some(Arc::new(NodeNetworkConfig { index, ..network_config }))
         };
         let (projected, at) = watch::channel(5);
@@ -116,14 +117,14 @@ mod tests {
 
     struct NoDocuments;
 
-    impl crate::assignment::Documents for NoDocuments {
+    impl jaco_state::assignment::Documents for NoDocuments {
         fn container(
             &self,
-            _: &jaco_api::model::Digest,
-        ) -> Option<Arc<jaco_api::model::ContainerSpec>> {
+            _: &jaco_model::model::Digest,
+        ) -> Option<Arc<jaco_model::model::ContainerSpec>> {
             None
         }
-        fn file(&self, _: &jaco_api::model::NamedFile) -> Option<jaco_api::model::FileContent> {
+        fn file(&self, _: &jaco_model::model::NamedFile) -> Option<jaco_model::model::FileContent> {
             None
         }
     }

@@ -5,7 +5,9 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use jaco_api::model::{NodeCondition, NodeName, NodeNetworkConfig};
+use jaco_control::rpc::Membership;
+use jaco_model::model::{NodeCondition, NodeName, NodeNetworkConfig};
+use jaco_raft::retry::Backoff;
 use jaco_runtime::reconcile::EngineStatus;
 use tokio::{
     sync::watch,
@@ -13,7 +15,6 @@ use tokio::{
 };
 
 use super::{doctor::NodeDoctor, self_test_state::find_failure};
-use crate::{retry::Backoff, rpc::Membership};
 
 /// Time for the network to come up before failures are reported.
 const STARTUP_GRACE_PERIOD: Duration = Duration::from_secs(5);

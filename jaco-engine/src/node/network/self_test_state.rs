@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::model::{Check, Finding, FindingOutcome, NodeName};
+use jaco_model::model::{Check, Finding, FindingOutcome, NodeName};
 
 /// Returns the failed check that prevents the node from being ready, as text. `None` if the checks have passed.
 ///

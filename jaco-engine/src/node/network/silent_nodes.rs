@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use jaco_api::{
+use jaco_model::{
     model::{NodeName, NodeNetworkConfig},
     sync::replace_if_different,
 };

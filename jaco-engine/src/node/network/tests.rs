@@ -4,7 +4,7 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{
+use jaco_model::model::{
     AssignedSubnet, MeshFacts, MeshKey, MeshKind, NetworkId, NetworkName, NodeNetwork,
     NodeNetworkConfig, NodeNetworkMember, NodeNetworkReplica, NodeNetworkService, Protocol, Slot,
 };

@@ -6,7 +6,7 @@ use std::{
     os::fd::OwnedFd,
 };
 
-use jaco_api::model::Protocol;
+use jaco_model::model::Protocol;
 use rustix::net::{
     AddressFamily, Shutdown, SocketFlags, SocketType, bind, getsockname, listen, shutdown,
     socket_with,

@@ -18,7 +18,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::{model::Protocol, sync::LockExt as _};
+use jaco_model::{model::Protocol, sync::LockExt as _};
 use jaco_net::dns::{DnsSockets, ListenError};
 use rustix::io::ioctl_fionbio;
 use tokio::{

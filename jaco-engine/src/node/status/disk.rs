@@ -3,7 +3,7 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use jaco_api::{
+use jaco_model::{
     model::{DiskFault, DiskFaultKind, NodeDisk},
     sync::replace_if_different,
 };

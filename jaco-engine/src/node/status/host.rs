@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use jaco_api::model::NodeFacts;
+use jaco_model::model::NodeFacts;
 
 /// Returns the facts of this node without those that come from the container engine.
 pub(crate) fn read_host_facts(

@@ -6,7 +6,8 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::StreamExt as _;
-use jaco_api::{
+use jaco_control::rpc::Membership;
+use jaco_model::{
     model::{NodeUsage, ReplicaId},
     pb,
 };
@@ -19,8 +20,6 @@ use tokio::{
     sync::watch,
     time::{Instant, MissedTickBehavior},
 };
-
-use crate::rpc::Membership;
 
 /// Interval between two measurements.
 const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(10);
@@ -116,7 +115,7 @@ fn permille(used: u64, of: u64) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::{Pressure, Stall};
+    use jaco_model::model::{Pressure, Stall};
 
     use super::*;
 

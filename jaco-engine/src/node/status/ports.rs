@@ -5,13 +5,14 @@
 
 use std::{collections::BTreeSet, net::SocketAddr, sync::Arc, time::Duration};
 
-use jaco_api::model::{Actor, Feature};
+use jaco_control::rpc::Membership;
+use jaco_model::model::{Actor, Feature};
+use jaco_raft::retry::Backoff;
+use jaco_state::command::UpdateMonitoring;
 use tokio::{
     sync::watch,
     time::{Instant, sleep, sleep_until},
 };
-
-use crate::{command::UpdateMonitoring, retry::Backoff, rpc::Membership};
 
 /// Manifests may publish these: ports 80 and 443 become routes, and the DNS server shares port 53.
 const SHARED_PORTS: [u16; 3] = [53, 80, 443];

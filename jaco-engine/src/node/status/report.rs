@@ -2,23 +2,25 @@
 
 use std::{collections::BTreeSet, net::SocketAddr, sync::Arc, time::Duration};
 
-use jaco_api::{
+use jaco_control::rpc::Membership;
+use jaco_model::{
     model::{
         Actor, DiskFault, DiskFaultKind, Intent, MeshFacts, Node, NodeCondition, NodeDisk,
         NodeFacts, NodeId,
     },
     sync::replace_if_different,
 };
+use jaco_raft::retry::Backoff;
 use jaco_runtime::reconcile::EngineStatus;
+use jaco_state::{
+    command::{Command, UpdateNode},
+    state::State,
+};
 use tokio::sync::watch;
 
 use super::{host, readiness::Readiness};
-use crate::{
-    command::{Command, UpdateNode},
-    node::network::{firewall::Isolation, mesh_key::MeshAnnouncement, self_test::NetworkCheck},
-    retry::Backoff,
-    rpc::Membership,
-    state::State,
+use crate::node::network::{
+    firewall::Isolation, mesh_key::MeshAnnouncement, self_test::NetworkCheck,
 };
 
 const FULL_IMAGE_DISK: DiskFault = DiskFault { disk: NodeDisk::Images, kind: DiskFaultKind::Full };
@@ -240,7 +242,7 @@ fn condition(
 mod tests {
     use std::collections::BTreeMap;
 
-    use jaco_api::model::{Availability, MeshKey, MeshKind, NodeStatus, Timestamp};
+    use jaco_model::model::{Availability, MeshKey, MeshKind, NodeStatus, Timestamp};
     use jaco_runtime::container::EngineVersion;
 
     use super::*;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use base64::prelude::*;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         BackedUpVolume, BackupChange, BackupRecipient, DeploymentName, Feature, VolumeBackup,
@@ -15,6 +15,7 @@ use jaco_api::{
     },
     sync::LockExt as _,
 };
+use jaco_state::{command::TransferEvent, state::State};
 use jaco_volumes::{
     CopyError, Mirror, MirrorSelection,
     backup::{Repository, RepositoryWriter, SnapshotMark},
@@ -27,7 +28,6 @@ use super::{
     NodeTransfers, error::TransferError, files::FileWorker, repositories::read_backups,
     step::BackupContent,
 };
-use crate::{command::TransferEvent, state::State};
 
 /// The start of an X25519 public key in DER.
 const PUBLIC_KEY_HEADER: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x6e\x03\x21\x00";

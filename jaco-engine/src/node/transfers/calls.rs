@@ -4,7 +4,14 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 use async_trait::async_trait;
 use futures::StreamExt as _;
-use jaco_api::{
+use jaco_control::{
+    control::TakeBackup,
+    rpc::{
+        BackupListQuery, ProposedTarget, ReportedProgress, TransferEstimate, VolumeChunks,
+        VolumeData, poll_in_background,
+    },
+};
+use jaco_model::{
     error::ApiError,
     model::{BackupChange, TransferKind, VolumeBackup, VolumeBackupList, VolumeTransfer},
 };
@@ -14,13 +21,6 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::{
     NodeTransfers,
     streams::{join_output, split_into_chunks},
-};
-use crate::{
-    control::TakeBackup,
-    rpc::{
-        BackupListQuery, ProposedTarget, ReportedProgress, TransferEstimate, VolumeChunks,
-        VolumeData, poll_in_background,
-    },
 };
 
 #[async_trait]

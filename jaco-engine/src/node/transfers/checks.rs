@@ -2,7 +2,8 @@
 
 use std::{fs, path::Path, sync::Arc, time::Duration};
 
-use jaco_api::{
+use jaco_control::rpc::TransferEstimate;
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         ContainerSpec, FILE_VOLUME_PREFIX, MountSource, Span, TransferPhase, VolumeRef,
@@ -17,7 +18,7 @@ use super::{
     files::FileWorker,
     operation::{SpaceNeed, TransferOperation},
 };
-use crate::{node::containers::documents::OpenedDocuments, rpc::TransferEstimate};
+use crate::node::containers::documents::OpenedDocuments;
 
 const MEASURE_TIMEOUT: Duration = Duration::from_secs(5);
 

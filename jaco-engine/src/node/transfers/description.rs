@@ -2,12 +2,8 @@
 
 use std::{fs, io, path::Path};
 
-use jaco_api::model::{CopyRole, Lineage, VolumeCopy, VolumeRef};
-
-use crate::{
-    durable,
-    state::{State, VolumeRecord},
-};
+use jaco_model::model::{CopyRole, Lineage, VolumeCopy, VolumeRef};
+use jaco_state::state::{State, VolumeRecord};
 
 const FILE_NAME: &str = "copy.json";
 
@@ -17,7 +13,7 @@ pub(super) fn write_description(directory: &Path, copy: &VolumeCopy) -> io::Resu
     if copy.role == CopyRole::Temporary || fs::read(&file).is_ok_and(|old| old == description) {
         return Ok(());
     }
-    durable::write_file(&file, 0o600, &description)
+    jaco_durable::write_file(&file, 0o600, &description)
 }
 
 /// Returns `None` for a copy of 0.1.2. The data matters more than a description that is damaged.

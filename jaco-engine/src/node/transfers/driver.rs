@@ -4,7 +4,9 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use jaco_api::model::VolumeTransfer;
+use jaco_model::model::VolumeTransfer;
+use jaco_raft::{retry::Backoff, watch::StateWatch};
+use jaco_state::{command::TransferEvent, state::State};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
@@ -19,7 +21,6 @@ use super::{
     send::PhaseStart,
     step::{self, TransferFacts, TransferRole, TransferStep},
 };
-use crate::{command::TransferEvent, retry::Backoff, state::State, watch::StateWatch};
 
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(200);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);

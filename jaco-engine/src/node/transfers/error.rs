@@ -2,7 +2,7 @@
 
 use std::io;
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::NodeName,
 };

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{model::NodeName, sync::LockExt as _};
+use jaco_model::{model::NodeName, sync::LockExt as _};
 use jaco_volumes::{Cancellation, CopyError, LowPriorityThread};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},

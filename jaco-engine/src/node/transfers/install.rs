@@ -6,24 +6,23 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_api::model::{
+use jaco_control::admission::open_definition;
+use jaco_model::model::{
     Lineage, VolumeRef, VolumeSpec, VolumeTransfer, binds_host_directory, transferred_volume_name,
 };
 use jaco_runtime::{
     container::{VolumeRequest, label},
     spec::cluster_labels,
 };
+use jaco_state::{
+    command::role_of_replaced,
+    state::{State, StorageCondition, is_host_path},
+};
 use jaco_volumes::{CopyError, Mirror};
 
 use super::{
     NodeTransfers, description::Arrival, error::TransferError, marks::write_mark,
     step::InstallPlan, store::locate_data_in_copy,
-};
-use crate::{
-    admission::open_definition,
-    command::role_of_replaced,
-    durable,
-    state::{State, StorageCondition, is_host_path},
 };
 
 /// The renames that give one volume its new data.
@@ -55,7 +54,7 @@ impl DataExchange {
             }
             fs::rename(&self.staged, &directory)?;
         }
-        Ok(durable::flush_directory_of(&directory)?)
+        Ok(jaco_durable::flush_directory_of(&directory)?)
     }
 }
 
@@ -137,7 +136,7 @@ impl NodeTransfers {
                 mirror
                     .run(move |_| {
                         symlink(directory, &link)?;
-                        Ok(durable::flush_directory_of(&link)?)
+                        Ok(jaco_durable::flush_directory_of(&link)?)
                     })
                     .await?;
             }

@@ -6,11 +6,11 @@
 
 use std::path::PathBuf;
 
-use jaco_api::model::{Span, VolumeRef, VolumeTransfer};
+use jaco_model::model::{Span, VolumeRef, VolumeTransfer};
+use jaco_state::command::TransferEvent;
 use jaco_volumes::{Roots, find_last_write};
 
 use super::{NodeTransfers, error::TransferError, files::FileWorker, store::locate_data_in_copy};
-use crate::command::TransferEvent;
 
 impl NodeTransfers {
     /// Returns the report of a source that has set its data aside.

@@ -5,15 +5,14 @@
 
 use std::{fs, io, path::Path};
 
-use jaco_api::model::{Feature, Lineage, VolumeRef, is_in_memory};
+use jaco_model::model::{Feature, Lineage, VolumeRef, is_in_memory};
 use jaco_runtime::container::{Capability, EngineVolume};
-
-use super::{NodeTransfers, error::TransferError};
-use crate::{
+use jaco_state::{
     command::{Command, ExamineVolumes, VolumeFinding},
-    durable,
     state::{State, StorageCondition, VolumeRecord},
 };
+
+use super::{NodeTransfers, error::TransferError};
 
 /// What is at the place of a recorded volume.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,7 +64,7 @@ fn judge(record: &VolumeRecord, storage: Storage, is_restored: bool) -> Verdict 
 
 pub(super) fn write_mark(file: &Path, lineage: &Lineage) -> io::Result<()> {
     let mark = format!("{}\n{}\n", lineage.id, serde_json::json!(lineage));
-    durable::write_file(file, 0o600, mark.as_bytes())
+    jaco_durable::write_file(file, 0o600, mark.as_bytes())
 }
 
 fn read_mark(file: &Path) -> io::Result<Storage> {
@@ -214,7 +213,7 @@ impl NodeTransfers {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::NodeId;
+    use jaco_model::model::NodeId;
 
     use super::{StorageCondition::*, *};
 

@@ -52,16 +52,16 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use jaco_api::model::{Actor, Assignment, DeploymentName, VolumeTransfer};
+use jaco_control::rpc::{Api, Membership};
+use jaco_model::model::{Actor, Assignment, DeploymentName, VolumeTransfer};
 use jaco_runtime::{ContainerRuntime, reconcile::VolumeFiles};
+use jaco_state::{
+    command::{AdvanceTransfer, Command, Outcome, TransferEvent},
+    state::State,
+};
 use tokio::sync::watch;
 
 use super::{backups::BackupTargets, containers::engine_memory::RememberingEngine};
-use crate::{
-    command::{AdvanceTransfer, Command, Outcome, TransferEvent},
-    rpc::{Api, Membership},
-    state::State,
-};
 pub(super) use backups::admit_recipients;
 use error::TransferError;
 pub(super) use files::BlockingStream;

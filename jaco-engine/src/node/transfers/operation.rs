@@ -5,7 +5,7 @@
 
 use std::slice;
 
-use jaco_api::model::{CopyConsistency, TransferKind, VolumeBackup, VolumeRef, VolumeTransfer};
+use jaco_model::model::{CopyConsistency, TransferKind, VolumeBackup, VolumeRef, VolumeTransfer};
 
 /// The purpose of a transfer, with the data that only this kind has.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,10 +7,9 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::sync::LockExt as _;
-
-use crate::{
-    clock::Clock,
+use jaco_model::sync::LockExt as _;
+use jaco_raft::clock::Clock;
+use jaco_state::{
     scheduler::failover::{Outage, list_outages},
     state::State,
 };

@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use jaco_api::model::{TransferKind, TransferPhase, VolumeRef, VolumeTransfer};
+use jaco_model::model::{TransferKind, TransferPhase, VolumeRef, VolumeTransfer};
+use jaco_state::state::State;
 
 use super::error::TransferError;
-use crate::state::State;
 
 /// The time between two warnings about a step that keeps failing.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -189,7 +189,7 @@ impl RetryLog {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::{TransferKind::*, TransferPhase::*};
+    use jaco_model::model::{TransferKind::*, TransferPhase::*};
 
     use super::*;
     use crate::node::transfers::test_rows::row;

@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use jaco_api::sync::LockExt as _;
+use jaco_model::sync::LockExt as _;
 use tokio_util::sync::CancellationToken;
 
 /// The progress of this node in one transfer.

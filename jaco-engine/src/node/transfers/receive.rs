@@ -4,10 +4,12 @@ use std::{io, time::Duration};
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
-use jaco_api::{
+use jaco_control::rpc::VolumeChunks;
+use jaco_model::{
     error::ErrorCode,
     model::{Feature, Span, TransferPhase, VolumeRef, VolumeTransfer, transferred_volume_name},
 };
+use jaco_state::{command::TransferEvent, state::State};
 use jaco_volumes::{ArchiveOutline, CopyError, Mirror, UnpackOptions};
 use tokio::{sync::mpsc, time::timeout};
 use tokio_util::{io::StreamReader, sync::CancellationToken};
@@ -19,7 +21,6 @@ use super::{
     operation::{ImageNeed, TransferOperation},
     streams::stream_output,
 };
-use crate::{command::TransferEvent, rpc::VolumeChunks, state::State};
 
 /// The time for which a call waits until this node knows its transfer.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);

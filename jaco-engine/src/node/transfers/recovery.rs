@@ -2,7 +2,8 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use jaco_api::model::{VolumeTransfer, transferred_volume_name};
+use jaco_model::model::{VolumeTransfer, transferred_volume_name};
+use jaco_state::command::TransferEvent;
 use jaco_volumes::{CopyError, Mirror, backup::DamagedFiles};
 
 use super::{
@@ -12,7 +13,6 @@ use super::{
     operation::{RestorePart, RestorePlan},
     store::name_roots,
 };
-use crate::command::TransferEvent;
 
 /// A tar archive without entries.
 const EMPTY_ARCHIVE: &[u8] = &[0; 1024];

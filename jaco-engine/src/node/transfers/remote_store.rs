@@ -3,17 +3,15 @@
 use std::{collections::BTreeMap, fmt, io, ops::Range, sync::Arc};
 
 use futures::TryStreamExt as _;
-use jaco_api::{
+use jaco_control::rpc::{Api, VolumeData, reach_volume_data};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::NodeName,
 };
 use jaco_volumes::backup::BackupStore;
 use tokio::runtime::Handle;
 
-use crate::{
-    node::backups::wait_for,
-    rpc::{Api, VolumeData, reach_volume_data},
-};
+use crate::node::backups::wait_for;
 
 /// The files of a repository on another node. Only its own node writes to a repository.
 pub(super) struct RemoteStore {

@@ -6,10 +6,12 @@
 
 use std::{io, sync::Arc};
 
-use jaco_api::{
+use jaco_control::rpc::{BackupListQuery, ProposedTarget};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{BackupTarget, DeploymentName, Feature, VolumeBackup, VolumeBackupList},
 };
+use jaco_state::state::covers;
 use jaco_volumes::{
     Cancellation, CopyError,
     backup::{BackupSnapshot, BackupStore, DownloadBudget, Repository, SnapshotMark},
@@ -18,11 +20,7 @@ use tokio::task::spawn_blocking;
 use zeroize::Zeroizing;
 
 use super::{NodeTransfers, error::TransferError, files::FileWorker, remote_store::RemoteStore};
-use crate::{
-    node::backups::{OpenTarget, StoreUser},
-    rpc::{BackupListQuery, ProposedTarget},
-    state::covers,
-};
+use crate::node::backups::{OpenTarget, StoreUser};
 
 /// Returns the backups in a repository, without the snapshots that restic has made. A damaged
 /// snapshot does not hide the others.

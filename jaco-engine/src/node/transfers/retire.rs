@@ -3,8 +3,9 @@
 
 use std::{fs, path::PathBuf, time::Duration};
 
-use jaco_api::model::VolumeTransfer;
+use jaco_model::model::VolumeTransfer;
 use jaco_runtime::container::RuntimeError;
+use jaco_state::command::role_of_replaced;
 use jaco_volumes::Mirror;
 use tokio::time::{sleep, timeout};
 
@@ -12,7 +13,6 @@ use super::{
     NodeTransfers, description::Arrival, error::TransferError, files::FileWorker,
     store::locate_data_in_copy, writers::STOP_POLL_INTERVAL,
 };
-use crate::{command::role_of_replaced, durable};
 
 /// The time in which the agent removes the containers of ended jobs and runs.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -83,7 +83,7 @@ impl NodeTransfers {
     /// engine, and a restored cluster must not start on it.
     async fn remove_mark(&self, name: &str) -> Result<(), TransferError> {
         if let Some(file) = self.find_volume(name).await?.and_then(|volume| volume.lineage_file) {
-            durable::remove_file(&file)
+            jaco_durable::remove_file(&file)
                 .map_err(|error| TransferError::from_copy(&self.api.node, error.into()))?;
         }
         Ok(())

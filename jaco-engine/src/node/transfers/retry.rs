@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use jaco_api::model::{TransferKind, TransferPhase, VolumeTransfer};
+use jaco_model::model::{TransferKind, TransferPhase, VolumeTransfer};
 
 use super::error::TransferError;
 
@@ -96,7 +96,7 @@ impl<T: PartialEq> UnchangedTimer<T> {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::{
+    use jaco_model::{
         error::ErrorCode,
         model::{TransferKind::*, TransferPhase::*},
     };

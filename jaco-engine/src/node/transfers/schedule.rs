@@ -3,17 +3,17 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use jaco_api::model::{Feature, Node, Timestamp, VolumeCopy};
-use jaco_volumes::CopyError;
-use tokio::time::{Instant, sleep, timeout};
-
-use super::{NodeTransfers, sweep_log::SweepLog};
-use crate::{
+use jaco_model::model::{Feature, Node, Timestamp, VolumeCopy};
+use jaco_state::{
     assignment::trash_to_fill,
     command::{Command, RemoveCopy, StartTransfer},
     scheduler::transfers::plan_upkeep,
     state::{State, Tombstone, VolumeRecord, misses_volume},
 };
+use jaco_volumes::CopyError;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{NodeTransfers, sweep_log::SweepLog};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(5);

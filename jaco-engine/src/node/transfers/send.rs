@@ -5,11 +5,16 @@ use std::{path::Path, time::Duration};
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
-use jaco_api::{
+use jaco_control::rpc::{VolumeChunks, reach_volume_data};
+use jaco_model::{
     error::ErrorCode,
     model::{CopyPolicy, Feature, Timestamp, VolumeTransfer},
 };
 use jaco_runtime::reconcile::PauseError;
+use jaco_state::{
+    command::TransferEvent,
+    state::{SafetyStage, State},
+};
 use jaco_volumes::{CopySource, PassKind, Roots};
 use tokio::{
     sync::mpsc,
@@ -25,11 +30,6 @@ use super::{
     progress::ProgressTable,
     step::{LastPass, SendPlan},
     store::name_cache,
-};
-use crate::{
-    command::TransferEvent,
-    rpc::{VolumeChunks, reach_volume_data},
-    state::{SafetyStage, State},
 };
 
 const MAX_PRELIMINARY_PASSES: usize = 3;

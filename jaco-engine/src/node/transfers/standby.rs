@@ -5,18 +5,11 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use jaco_api::model::{Intent, NodeCondition, VolumeCopy, WriterStatus};
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep, timeout},
-};
-
-use super::{NodeTransfers, error::TransferError};
-use crate::{
+use jaco_model::model::{Intent, NodeCondition, VolumeCopy, WriterStatus};
+use jaco_state::{
     command::{
         AdvanceTransfer, Command, ReportStandby, StandbyReport, StartTransfer, TransferEvent,
     },
-    node::membership::departure::DepartureNotice,
     scheduler::{
         disposable::plan_disposals,
         failover::plan_automatic_failover,
@@ -24,6 +17,13 @@ use crate::{
     },
     state::State,
 };
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
+
+use super::{NodeTransfers, error::TransferError};
+use crate::node::membership::departure::DepartureNotice;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The shortest time between two passes, however often the state changes.

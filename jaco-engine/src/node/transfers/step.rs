@@ -9,19 +9,19 @@ mod tests;
 
 use std::time::Duration;
 
-use jaco_api::model::{
+use jaco_model::model::{
     CopyConsistency, CopyRole, FILE_VOLUME_PREFIX, NodeName, TransferKind, TransferPhase,
     VolumeCopy, VolumeRef, VolumeTransfer, transferred_volume_name,
+};
+use jaco_state::{
+    command::TransferEvent,
+    scheduler::failover::{MeasureOutage, find_takeover_obstacle},
+    state::State,
 };
 
 use super::{
     error::TransferError,
     operation::{CopyOrigin, RestorePlan, TransferOperation},
-};
-use crate::{
-    command::TransferEvent,
-    scheduler::failover::{MeasureOutage, find_takeover_obstacle},
-    state::State,
 };
 
 /// The time for which stopped services wait for the target of a move to install their data.

@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_api::model::{
+use jaco_model::model::{
     COPIES_VOLUME_PREFIX, DiskFaultKind, Feature, VolumeRef, transferred_volume_name,
 };
 use jaco_runtime::container::{Capability, EngineVolume, VolumeRequest};

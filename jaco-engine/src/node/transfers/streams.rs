@@ -7,7 +7,8 @@ use std::{
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use jaco_api::error::ApiError;
+use jaco_control::rpc::VolumeChunks;
+use jaco_model::error::ApiError;
 use jaco_volumes::CopyError;
 use tokio_util::io::ReaderStream;
 
@@ -15,7 +16,6 @@ use super::{
     error::TransferError,
     files::{BlockingStream, FileWorker},
 };
-use crate::rpc::VolumeChunks;
 
 const CHUNK_BYTES: usize = 64 << 10;
 

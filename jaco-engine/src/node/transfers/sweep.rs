@@ -9,9 +9,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_api::model::{
+use jaco_model::model::{
     CopyRole, DeletionCause, DeploymentName, Digest, Feature, NodeName, Timestamp, VolumeCopy,
     VolumeRef, transferred_volume_name,
+};
+use jaco_state::{
+    command::{Command, ReportStore},
+    state::State,
 };
 use jaco_volumes::{CopyError, Mirror};
 
@@ -21,11 +25,6 @@ use super::{
     error::TransferError,
     files::FileWorker,
     store::CACHE_SUFFIX,
-};
-use crate::{
-    command::{Command, ReportStore},
-    durable,
-    state::State,
 };
 
 /// The owner of found data whose name does not tell one.
@@ -141,7 +140,7 @@ impl Sweep<'_> {
         // Both nodes of a transfer name a directory after it.
         if self.state.copy(&id).is_some() {
             id = Digest::of(format!("{id} {}", self.report.node).as_bytes()).short();
-            durable::rename(directory, &directory.with_file_name(&id))?;
+            jaco_durable::rename(directory, &directory.with_file_name(&id))?;
         }
         copy.id = id;
 
@@ -256,7 +255,7 @@ impl NodeTransfers {
                 if !report.deleted.is_empty() {
                     // A daemon that was killed may have deleted them without a flush, and the
                     // report ends their tombstones.
-                    durable::flush_directory(&store)?;
+                    jaco_durable::flush_directory(&store)?;
                 }
                 Ok((report, failures))
             };

@@ -1,6 +1,6 @@
 //! Builds the rows of transfers for the tests of the deciding modules.
 
-use jaco_api::model::{
+use jaco_model::model::{
     BackedUpVolume, CopyConsistency, TransferKind, VolumeBackup, VolumeRef, VolumeTransfer,
 };
 

@@ -1,18 +1,18 @@
 //! Moves deleted volumes into this node's trash, and empties that when the disk is filling up.
 //! Each step may be repeated after a crash.
 
-use jaco_api::model::{CopyRole, DeletionCause};
+use jaco_model::model::{CopyRole, DeletionCause};
 use jaco_runtime::container::{Capability, EngineVolume, label};
+use jaco_state::{
+    command::{Command, RecordTrash, RemoveCopy},
+    scheduler::transfers::find_oldest_trash,
+    state::{State, VolumeRecord},
+};
 
 use super::{
     NodeTransfers, description::Arrival, error::TransferError, store::locate_data_in_copy,
 };
-use crate::{
-    command::{Command, RecordTrash, RemoveCopy},
-    node::containers::volumes::inventory::has_random_name,
-    scheduler::transfers::find_oldest_trash,
-    state::{State, VolumeRecord},
-};
+use crate::node::containers::volumes::inventory::has_random_name;
 
 impl NodeTransfers {
     /// Moves the volumes that are bound for the trash with this id, and reports that.

@@ -2,16 +2,16 @@
 
 use std::{collections::BTreeSet, fs, io, path::Path};
 
-use jaco_api::model::{CopyRole, Feature, VolumeCopy};
+use jaco_model::model::{CopyRole, Feature, VolumeCopy};
+use jaco_state::{
+    command::{Command, ReportStore},
+    state::State,
+};
 
 use super::{
     NodeTransfers,
     error::TransferError,
     store::{locate_data_in_copy, name_roots},
-};
-use crate::{
-    command::{Command, ReportStore},
-    state::State,
 };
 
 /// Returns true only if it is certain that a repository has no snapshot.

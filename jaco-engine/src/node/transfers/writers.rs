@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::model::{Assignment, CopyConsistency, Intent, Replica, VolumeRef, VolumeTransfer};
+use jaco_model::model::{Assignment, CopyConsistency, Intent, Replica, VolumeRef, VolumeTransfer};
 use jaco_runtime::{
     container::{Capability, Container},
     spec::replica_labels,

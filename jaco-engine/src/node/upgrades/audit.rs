@@ -11,11 +11,17 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{
+use jaco_control::rpc::Membership;
+use jaco_model::{
     build,
     model::{
         Actor, AuditKind, Identity, NodeName, NodeVersion, Timestamp, UpgradeOutcome, UpgradeRecord,
     },
+};
+use jaco_raft::clock::Clock;
+use jaco_state::{
+    command::{Command, RecordAudit},
+    state::payload,
 };
 use tokio::sync::watch;
 
@@ -23,14 +29,7 @@ use super::{
     record::{RecordFile, end_interrupted, lock_out_upgrades, read_record},
     version::VersionHold,
 };
-use crate::{
-    clock::Clock,
-    command::{Command, RecordAudit},
-    durable,
-    node::status::readiness::Readiness,
-    rpc::Membership,
-    state::payload,
-};
+use crate::node::status::readiness::Readiness;
 
 /// Interval between two looks at the record. The next upgrade replaces it.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -63,7 +62,7 @@ pub(crate) async fn follow_upgrades(
             {
                 audited = Some(finished_at);
                 let text = finished_at.to_string();
-                if let Err(error) = durable::write_file(&marker, 0o600, text.as_bytes()) {
+                if let Err(error) = jaco_durable::write_file(&marker, 0o600, text.as_bytes()) {
                     tracing::warn!(%error, path = %marker.display(), "cannot write a file");
                 }
             }

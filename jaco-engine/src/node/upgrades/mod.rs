@@ -23,7 +23,8 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_control::rpc::{OwnUpgrade, UpgradeChange};
+use jaco_model::{
     convert::InvalidMessage,
     error::{ApiError, ErrorCode},
     model::{NodeName, NodeUpgrade, NodeVersion, UpgradeMode},
@@ -33,10 +34,6 @@ use serde::{Serialize, de::DeserializeOwned};
 use tokio::{sync::Mutex, time::Instant};
 
 use super::metrics::NodeObserver;
-use crate::{
-    durable,
-    rpc::{OwnUpgrade, UpgradeChange},
-};
 use record::lock_out_upgrades;
 use version::VersionHold;
 
@@ -117,7 +114,7 @@ impl NodeUpgrades {
         observer: Arc<NodeObserver>,
     ) -> Self {
         // The former process may have ended before it could withdraw its request.
-        if let Err(error) = durable::remove_file(&directory.join("request.json")) {
+        if let Err(error) = jaco_durable::remove_file(&directory.join("request.json")) {
             tracing::warn!(%error, "cannot withdraw a former request for an upgrade");
         }
         Self { node, directory, version, observer, request_lock: Arc::default() }
@@ -165,7 +162,7 @@ impl NodeUpgrades {
     fn set_mode(&self, mode: UpgradeMode) -> Result<(), ApiError> {
         let path = self.mode_file();
         let changed = match mode {
-            UpgradeMode::Normal => durable::remove_file(&path).map(drop),
+            UpgradeMode::Normal => jaco_durable::remove_file(&path).map(drop),
             UpgradeMode::Paused | UpgradeMode::Aborted => write_json(&path, &mode),
         };
         changed.map_err(|error| self.file_error("write", &path, &error))
@@ -200,7 +197,7 @@ async fn wait_until_taken(path: &Path) -> io::Result<bool> {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     // If the file is gone now, it was taken at the last moment.
-    durable::remove_file(path).map(|removed| !removed)
+    jaco_durable::remove_file(path).map(|removed| !removed)
 }
 
 /// Reads a file, which may be missing.
@@ -214,9 +211,9 @@ fn read_json<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
 
 fn write_json<T: Serialize>(path: &Path, value: &T) -> io::Result<()> {
     if let Some(directory) = path.parent() {
-        durable::create_private_directory(directory)?;
+        jaco_durable::create_private_directory(directory)?;
     }
-    durable::write_file(path, 0o600, &serde_json::to_vec(value)?)
+    jaco_durable::write_file(path, 0o600, &serde_json::to_vec(value)?)
 }
 
 #[cfg(test)]

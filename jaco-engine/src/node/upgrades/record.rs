@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use jaco_api::model::{NodeVersion, Timestamp, UpgradeOutcome, UpgradeRecord};
+use jaco_model::model::{NodeVersion, Timestamp, UpgradeOutcome, UpgradeRecord};
 use serde::{Deserialize, Serialize};
 
 use super::write_json;

@@ -5,10 +5,10 @@
 
 use std::{fs, io, path::PathBuf};
 
-use jaco_api::{build, model::NodeVersion};
+use jaco_model::{build, model::NodeVersion};
 use tokio::sync::watch;
 
-use crate::{durable, node::error::NodeError};
+use crate::node::error::NodeError;
 
 /// Holds this node at an earlier version while its upgrade is not finished.
 pub(crate) struct VersionHold {
@@ -55,10 +55,8 @@ impl VersionHold {
 
     /// Ends the hold: from now on, the node reports the version that it runs.
     pub(crate) fn release(&self) -> Result<(), NodeError> {
-        durable::remove_file(&self.file).map(drop).map_err(|source| NodeError::DataDirectory {
-            operation: "write to",
-            path: self.file.clone(),
-            source,
+        jaco_durable::remove_file(&self.file).map(drop).map_err(|source| {
+            NodeError::DataDirectory { operation: "write to", path: self.file.clone(), source }
         })?;
         self.reported.send_replace(build::full_version().to_owned());
         Ok(())

@@ -15,7 +15,6 @@ use super::{
     SealError,
     cipher::{self, KEY_LEN, Key},
 };
-use crate::durable;
 
 /// File of the node's own key, which wraps the data keys and never leaves the node.
 const NODE_KEY: &str = "node.key";
@@ -80,7 +79,8 @@ impl Keyring {
     /// [`SealError`] when a file cannot be read or written, or has the wrong content.
     pub fn load(directory: impl AsRef<Path>) -> Result<Self, SealError> {
         let directory = directory.as_ref().to_owned();
-        durable::create_private_directory(&directory).map_err(io_error("create", &directory))?;
+        jaco_durable::create_private_directory(&directory)
+            .map_err(io_error("create", &directory))?;
         let node_key = read_or_create_node_key(&directory.join(NODE_KEY))?;
         let mut data = BTreeMap::new();
         for entry in fs::read_dir(&directory).map_err(io_error("list", &directory))? {
@@ -262,7 +262,7 @@ impl Keys {
         if let Some(disk) = &self.disk {
             let path = disk.path(id);
             let wrapped = cipher::encrypt(&disk.node_key, &wrapping_context(id), &key[..]);
-            durable::write_file(&path, 0o600, &wrapped).map_err(io_error("write", &path))?;
+            jaco_durable::write_file(&path, 0o600, &wrapped).map_err(io_error("write", &path))?;
         }
         self.data.insert(id, key);
         Ok(())
@@ -288,7 +288,7 @@ fn read_or_create_node_key(path: &Path) -> Result<Key, SealError> {
         Ok(bytes) => as_key(&bytes, path),
         Err(e) if e.kind() == io::ErrorKind::NotFound => {
             let key = cipher::random_key();
-            durable::write_file(path, 0o600, &key[..]).map_err(io_error("write", path))?;
+            jaco_durable::write_file(path, 0o600, &key[..]).map_err(io_error("write", path))?;
             Ok(key)
         }
         Err(e) => Err(io_error("read", path)(e)),

@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use jaco_api::{
+use jaco_model::{
     error::ErrorCode,
     model::{Actor, NodeId},
 };
-use jaco_engine::raft::{RaftError, RaftTiming};
+use jaco_raft::raft::{RaftError, RaftTiming};
 use tokio::time::Instant;
 
 use super::nodes::{Nodes, mark, marks, write};

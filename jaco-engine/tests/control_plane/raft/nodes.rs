@@ -7,22 +7,24 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{
+use jaco_engine::testing::SimulatedNetwork;
+use jaco_model::{
     error::ApiError,
     model::{
         Actor, AuditKind, Availability, ClusterId, Digest, Identity, Node, NodeCondition,
         NodeFacts, NodeId, NodeName, NodeStatus, OperatorToken, Role, Sealed, Timestamp,
     },
 };
-use jaco_engine::{
+use jaco_raft::{
     clock::SystemClock,
-    command::{Command, InitCluster, Outcome, RecordAudit},
     raft::{
         Member, MemoryStorage, NoPeerRequests, Peer, PeerTransport, Raft, RaftOptions, RaftStatus,
         RaftStorage, RaftTiming,
     },
+};
+use jaco_state::{
+    command::{Command, InitCluster, Outcome, RecordAudit},
     state::{State, snapshot},
-    testing::SimulatedNetwork,
 };
 
 pub(super) fn member(id: u64) -> Member {

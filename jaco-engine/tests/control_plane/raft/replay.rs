@@ -3,14 +3,12 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use jaco_api::{error::ErrorCode, model::NodeId};
-use jaco_engine::{
-    raft::{
-        GrpcTransport, MemoryStorage, RaftError, RaftStorage as _, RaftTiming,
-        testing::{apply_rest, read_stopped, state_with_rest_of_log},
-    },
-    state::{State, snapshot},
+use jaco_model::{error::ErrorCode, model::NodeId};
+use jaco_raft::raft::{
+    GrpcTransport, MemoryStorage, RaftError, RaftStorage as _, RaftTiming,
+    testing::{apply_rest, read_stopped, state_with_rest_of_log},
 };
+use jaco_state::state::{State, snapshot};
 
 use super::nodes::{Nodes, init, mark, marks, member, start, write};
 

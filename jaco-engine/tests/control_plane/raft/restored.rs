@@ -3,24 +3,26 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use jaco_api::{
+use jaco_control::control::Group as _;
+use jaco_engine::testing::{
+    SimulatedNetwork,
+    world::{World, name},
+};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Actor, NodeId, Timestamp},
     pb,
 };
-use jaco_engine::{
+use jaco_raft::{
     clock::SystemClock,
-    command::{self, Envelope},
-    control::Group as _,
     raft::{
         Member, MemoryStorage, PeerAnswer, PeerQuery, PeerRequest, PeerRequestHandler, Raft,
         RaftOptions, RaftStatus, RaftStorage, RaftTiming, testing::seed_storage,
     },
+};
+use jaco_state::{
+    command::{self, Envelope},
     state::State,
-    testing::{
-        SimulatedNetwork,
-        world::{World, name},
-    },
 };
 
 use super::nodes::{init, mark, member, peer, start, write};

@@ -2,11 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::error::ErrorCode;
-use jaco_engine::{
-    raft::{DiskStorage, GrpcTransport, Raft, RaftError, RaftTiming},
-    state::{State, snapshot},
-};
+use jaco_model::error::ErrorCode;
+use jaco_raft::raft::{DiskStorage, GrpcTransport, Raft, RaftError, RaftTiming};
+use jaco_state::state::{State, snapshot};
 use jaco_test_machine::{SmallDisk, Stopwatch};
 
 use super::nodes::{init, mark, marks, member, start, write};

@@ -11,12 +11,12 @@ use std::{
 };
 
 use futures::StreamExt as _;
-use jaco_api::{
+use jaco_model::{
     error::ErrorCode,
     model::{ClusterId, NodeId, NodeName, Timestamp},
     pb::{self, raft_client::RaftClient},
 };
-use jaco_engine::{
+use jaco_raft::{
     pki::{self, Authority, ClientAuth, Credentials, PeerIdentity, peer_identity},
     raft::{
         GrpcTransport, Member, MemoryStorage, Peer, PeerRequest, PeerServer, PeerTransport as _,

@@ -5,8 +5,8 @@ mod notifications;
 mod pacing;
 
 use futures::TryStreamExt as _;
-use jaco_api::model::{ClusterProblem, ProblemKind, Role, Timestamp};
 use jaco_client::{Apply, IssueToken, LogQuery, UsageQuery};
+use jaco_model::model::{ClusterProblem, ProblemKind, Role, Timestamp};
 
 use super::{
     cluster::{TestNode, cluster, start_node},

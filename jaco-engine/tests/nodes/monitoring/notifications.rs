@@ -2,7 +2,7 @@
 
 use axum::{Router, extract::Request, http::StatusCode};
 use base64::prelude::*;
-use jaco_api::model::{NotificationChannel, NotificationKind as Kind};
+use jaco_model::model::{NotificationChannel, NotificationKind as Kind};
 use jaco_test_machine::reserve_address;
 use serde_json::{Value, json};
 
@@ -121,7 +121,7 @@ async fn every_target_gets_its_format_and_keeps_its_url_secret() {
     })
     .await;
     let state =
-        jaco_engine::state::snapshot::write(&hosts[0].node.membership().unwrap().state.newest());
+        jaco_state::state::snapshot::write(&hosts[0].node.membership().unwrap().state.newest());
     let shown = format!(
         "{problems:?} {:?} {:?} {}",
         client.test_notification_target("moved").await.unwrap_err(),

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::{Router, http::StatusCode};
-use jaco_api::model::{NotificationChannel, NotificationKind};
+use jaco_model::model::{NotificationChannel, NotificationKind};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
     net::{TcpListener, TcpStream},

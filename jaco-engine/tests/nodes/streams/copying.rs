@@ -1,7 +1,7 @@
 use bytes::Bytes;
 use futures::{TryStreamExt as _, stream};
-use jaco_api::{error::ErrorCode, model::PathKind};
 use jaco_client::Error;
+use jaco_model::{error::ErrorCode, model::PathKind};
 
 use super::*;
 

@@ -1,4 +1,4 @@
-use jaco_api::{
+use jaco_model::{
     error::ErrorCode,
     model::{Check, DoctorReport, FindingOutcome},
 };

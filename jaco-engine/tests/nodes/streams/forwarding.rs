@@ -1,4 +1,4 @@
-use jaco_api::{error::ErrorCode, model::ReplicaState};
+use jaco_model::{error::ErrorCode, model::ReplicaState};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::*;

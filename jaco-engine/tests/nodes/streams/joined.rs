@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
-use jaco_api::model::ExecCommand;
 use jaco_client::{Goal, LogQuery};
+use jaco_model::model::ExecCommand;
 
 use super::{
     super::{

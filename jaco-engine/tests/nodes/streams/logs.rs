@@ -1,8 +1,8 @@
 use std::collections::BTreeMap;
 
 use futures::{StreamExt as _, stream::BoxStream};
-use jaco_api::model::{Availability, ReplicaState};
 use jaco_client::{Error, LogBatch, LogGap, LogQuery};
+use jaco_model::model::{Availability, ReplicaState};
 use jaco_runtime::testing::Op;
 use tokio::task::JoinSet;
 

@@ -17,35 +17,41 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_client::{Client, ExecEvent, ReplicaTarget};
+use jaco_control::{
+    admission::Attempts,
+    contents::ContentStore,
+    control::{LeaderTaskStatuses, Lease},
+    rpc::{self, Api, ClusterInit, CreatedCluster, Joined, Membership, Peers, Server},
+};
+use jaco_engine::{
+    node::testing::{HostServices, joined_peers, member_server},
+    testing::world::{World, name, seen, service},
+};
+use jaco_model::{
     error::ApiError,
     model::{
         ClusterId, ContainerSpec, Identity, Node, NodeId, NodeName, Observation, Principal,
         ReplicaId, ReplicaState,
     },
 };
-use jaco_client::{Client, ExecEvent, ReplicaTarget};
-use jaco_engine::{
-    admission::Attempts,
+use jaco_raft::{
     clock::SystemClock,
-    command::{Action, Command, Envelope, Outcome, Reconcile, RecordAudit},
-    contents::ContentStore,
-    control::{LeaderTaskStatuses, Lease},
-    node::testing::{HostServices, joined_peers, member_server},
     pki::{JoinSecret, PeerIdentity},
     raft::{
         GrpcTransport, MemoryStorage, NoPeerRequests, PeerServer, Raft, RaftOptions, RaftTiming,
     },
-    rpc::{self, Api, ClusterInit, CreatedCluster, Joined, Membership, Peers, Server},
-    seal::Keyring,
     submit::{Applied, Failed, LogWriter, Submitter},
-    testing::world::{World, name, seen, service},
     watch::{self, StatePublisher},
 };
 use jaco_runtime::{
     ContainerRuntime,
     container::{ContainerRequest, NetworkJoin, NetworkRequest, label},
     testing::FakeRuntime,
+};
+use jaco_state::{
+    command::{Action, Command, Envelope, Outcome, Reconcile, RecordAudit},
+    seal::Keyring,
 };
 use tokio::{
     io::DuplexStream,

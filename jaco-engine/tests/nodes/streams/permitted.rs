@@ -1,11 +1,11 @@
 //! Tests permissions for containers on one whole node, over TLS with tokens.
 
 use futures::TryStreamExt as _;
-use jaco_api::{
+use jaco_client::{AuditFilter, Goal, IssueToken, LogQuery, StatusQuery, Trust};
+use jaco_model::{
     error::ErrorCode,
     model::{AuditKind, ExecCommand, Role},
 };
-use jaco_client::{AuditFilter, Goal, IssueToken, LogQuery, StatusQuery, Trust};
 
 use super::{
     super::{code, deploying, start},

@@ -1,10 +1,10 @@
 use bytes::Bytes;
 use futures::StreamExt as _;
-use jaco_api::{
+use jaco_client::{Error, ExecEvent};
+use jaco_model::{
     error::ErrorCode,
     model::{ExecCommand, ReplicaState, Signal, TerminalSize},
 };
-use jaco_client::{Error, ExecEvent};
 use jaco_runtime::testing::Op;
 
 use super::*;
@@ -164,7 +164,7 @@ async fn the_audit_log_keeps_the_program_and_never_its_arguments() {
 
 #[tokio::test]
 async fn another_members_word_is_needed_and_only_for_the_named_replica() {
-    use jaco_api::pb::{self, relay_client::RelayClient};
+    use jaco_model::pb::{self, relay_client::RelayClient};
     let mut pair = TwoNodes::new().await;
     let cluster = cluster(&pair.world);
     let ask = async |pair: &mut TwoNodes, member, replica: &str, container: &str| {

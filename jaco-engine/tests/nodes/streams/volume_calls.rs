@@ -1,7 +1,7 @@
 //! Tests who may make the calls about the data of volumes, and in which form they are sent.
 
 use futures::StreamExt as _;
-use jaco_api::{error::ErrorCode, pb};
+use jaco_model::{error::ErrorCode, pb};
 use prost_reflect::DescriptorPool;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, body::Body, service::Routes};

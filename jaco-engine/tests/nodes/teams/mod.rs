@@ -10,11 +10,11 @@ mod tokens;
 
 use std::{collections::BTreeMap, fs};
 
-use jaco_api::{
+use jaco_client::{Applied, Apply, Goal, IssueToken, SetFile, Wait, WaitResult};
+use jaco_model::{
     error::ApiError,
     model::{DeploymentName, FileKind, Role},
 };
-use jaco_client::{Applied, Apply, Goal, IssueToken, SetFile, Wait, WaitResult};
 use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
 
 use super::{remote::RemoteTestNode, *};

@@ -1,6 +1,6 @@
 //! Tests who owns volumes, networks, domains and sent files, and what owners and operators get to see.
 
-use jaco_api::model::{FindingOutcome, RouteOptions};
+use jaco_model::model::{FindingOutcome, RouteOptions};
 
 use super::*;
 use crate::{certs::self_signed, cluster::archive};
@@ -21,7 +21,7 @@ async fn list_exceptions(client: &Client) -> Vec<String> {
     let reports = client.diagnose(None, false).await.unwrap();
     let findings = reports.into_iter().flat_map(|report| report.findings);
     let exceptions = findings.filter(|finding| finding.subject.starts_with("access"));
-    let describe = |finding: jaco_api::model::Finding| match finding.outcome {
+    let describe = |finding: jaco_model::model::Finding| match finding.outcome {
         FindingOutcome::Skipped { why } => why,
         other => panic!("{other:?}"),
     };

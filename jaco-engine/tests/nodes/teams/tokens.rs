@@ -1,9 +1,9 @@
 //! Tests that permissions end, and what a limited administrator cannot do.
 
 use futures::{Stream, StreamExt as _};
-use jaco_api::model::{Availability, ExecCommand};
 use jaco_backup::RecoveryKey;
 use jaco_client::{AuditFilter, LogQuery, ReplicaTarget, StatusQuery};
+use jaco_model::model::{Availability, ExecCommand};
 
 use super::*;
 

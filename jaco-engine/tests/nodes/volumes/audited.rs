@@ -1,8 +1,8 @@
 //! The audit log says who restored or downloaded a volume.
 
 use futures::TryStreamExt as _;
-use jaco_api::model::{AuditKind, AuditRecord, AuditType};
 use jaco_client::{AuditFilter, AuditQuery};
+use jaco_model::model::{AuditKind, AuditRecord, AuditType};
 
 use super::{copies::export, moves::NODES, *};
 

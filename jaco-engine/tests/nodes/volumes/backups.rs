@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use futures::TryStreamExt as _;
-use jaco_api::model::{VolumeBackup, VolumeTransfer};
 use jaco_backup::RecoveryKey;
+use jaco_model::model::{VolumeBackup, VolumeTransfer};
 
 use super::{copies::from_copy, moves::NODES, *};
 
@@ -124,7 +124,7 @@ async fn a_restore_replaces_every_file_and_can_be_undone() {
         );
 
         fs::write(site.files("shop/db", "/db").join("redo"), "").unwrap();
-        options = options.with_latest_time(jaco_api::model::Timestamp(first.taken_at.0 | 1));
+        options = options.with_latest_time(jaco_model::model::Timestamp(first.taken_at.0 | 1));
         let restored = site.restore(&options).await.unwrap();
         assert!(
             site.read("shop/db", "/db") == "first"

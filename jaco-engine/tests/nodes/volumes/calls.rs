@@ -1,7 +1,7 @@
 //! Each call about the data of volumes works in its current form, and in that of 0.1.2.
 
 use futures::TryStreamExt as _;
-use jaco_api::model::Feature;
+use jaco_model::model::Feature;
 
 use super::{
     copies::{export, import},

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::{TryStreamExt as _, stream};
-use jaco_api::model::{CopyId, CopyRole, VolumeCopy};
+use jaco_model::model::{CopyId, CopyRole, VolumeCopy};
 
 use super::{moves::NODES, *};
 
@@ -252,7 +252,7 @@ volumes: {own: {}, theirs: {external: true, name: jaco_shop_data}}";
         .deploy(&site.local())
         .await;
     let copy = wait_for_copy(&site, |copy| copy.taken_at.is_some()).await;
-    assert_eq!(jaco_api::model::VolumeRef::join(&copy.volumes), "blog/own");
+    assert_eq!(jaco_model::model::VolumeRef::join(&copy.volumes), "blog/own");
     assert_eq!(site.container("shop/db"), before);
 }
 

@@ -1,6 +1,6 @@
 //! Applies that would harm data are refused until the caller allows them.
 
-use jaco_api::model::ContainerSpec;
+use jaco_model::model::ContainerSpec;
 use jaco_runtime::container::ContainerRequest;
 
 use super::*;

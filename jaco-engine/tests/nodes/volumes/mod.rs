@@ -15,14 +15,14 @@ mod writers;
 
 use std::{collections::BTreeMap, fs, path::PathBuf};
 
-use jaco_api::model::{
-    Hazard, Mount, MountSource, NodeName, Role, VolumeDetails, VolumeOrigin, VolumeState,
-};
 use jaco_client::{
     Applied, CloneOptions, DumpOptions, ErrorSubcode, EvacuateOptions, ExportOptions,
     ForgetVolumeOptions, ImportOptions, IssueToken, Manifest, MoveOptions, PromoteOptions,
     RemoveVolumeOptions, RestoreOptions, StartedTransfer, StatusQuery, Trust, VolumeBackupOptions,
     VolumeId,
+};
+use jaco_model::model::{
+    Hazard, Mount, MountSource, NodeName, Role, VolumeDetails, VolumeOrigin, VolumeState,
 };
 use jaco_runtime::{
     ContainerRuntime as _,
@@ -72,7 +72,7 @@ impl Project {
         deploy(client, &self.manifest()).await
     }
 
-    async fn refusal(&self, client: &Client) -> jaco_api::error::ApiError {
+    async fn refusal(&self, client: &Client) -> jaco_model::error::ApiError {
         match client.deploy(&self.manifest()).await {
             Err(Error::Api(error)) => error,
             other => panic!(

@@ -1,6 +1,6 @@
 //! Volumes move to other nodes with their services.
 
-use jaco_api::model::{Availability, CopyRole, TransferPhase, VolumeTransfer};
+use jaco_model::model::{Availability, CopyRole, TransferPhase, VolumeTransfer};
 
 use super::*;
 

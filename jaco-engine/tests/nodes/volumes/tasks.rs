@@ -1,8 +1,8 @@
 //! Tests one-off tasks, and how they share the data of services.
 
 use futures::TryStreamExt as _;
-use jaco_api::{error::ErrorCode, model::RunState};
 use jaco_client::{CreatedTask, ExecEvent, TaskOptions};
+use jaco_model::{error::ErrorCode, model::RunState};
 
 use super::{
     super::{admitting::admissions, deploying::shop},

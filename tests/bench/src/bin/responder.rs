@@ -5,7 +5,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
-use jaco_api::model::{NetworkId, Slot};
+use jaco_model::model::{NetworkId, Slot};
 use jaco_net::dns::{
     Bridge, Endpoint, Forwarders, NamedReplica, NamedService, Names, Resolver, Responders, Zone,
 };

@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_api::{
+use jaco_model::{
     error::{ErrorCode, ErrorSubcode},
     model::AuditType,
 };
@@ -31,7 +31,7 @@ fn compare(name: &str, expected: &str) {
 fn every_error_code_is_documented() {
     let mut text = String::from(
         "# Error codes\n\n\
-         <!-- Made by `cargo xtask docs` from jaco_api::error; edits are overwritten. -->\n\n\
+         <!-- Made by `cargo xtask docs` from jaco_model::error; edits are overwritten. -->\n\n\
          Errors are printed as `Error: <code>: <message>`, and sent as `google.rpc.Status` with\n\
          `ErrorInfo { reason: <code>, domain: \"jaco.sh\" }`. Codes are added, never renamed. Replicas\n\
          that do not run have one of them as their reason.\n\n\

@@ -2,11 +2,9 @@
 
 use std::{fs, path::Path};
 
-use jaco_api::{
-    manifest::{Resolved, Source, check, render},
-    model::BindAllowlist,
-};
 use jaco_client::Manifest;
+use jaco_manifest::{Resolved, Source, check, render};
+use jaco_model::model::BindAllowlist;
 
 /// Resolves a project like `jaco apply --build` after it has built the images.
 fn resolved(stack: &Path) -> Resolved {

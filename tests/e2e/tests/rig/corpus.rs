@@ -10,12 +10,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_api::{
-    manifest::{FileProblem, Files, ManifestFile, Resolved, Source, resolve},
-    model::{ContainerSpec, Healthcheck, Hook, ManifestDocument, Mode, Protocol},
-};
 use jaco_e2e::{Bench, Outcome};
 use jaco_harness::Stack;
+use jaco_manifest::{FileProblem, Files, ManifestFile, Resolved, Source, resolve};
+use jaco_model::model::{ContainerSpec, Healthcheck, Hook, ManifestDocument, Mode, Protocol};
 use serde_json::Value;
 
 /// Maximum number of deployments that run at the same time.
@@ -80,7 +78,7 @@ fn prepare(bench: &Bench, folder: &Path) -> Outcome<PreparedManifest> {
     let compose = source("compose.yml", fs::read_to_string(&compose)?);
     let resolved = resolve(&source("jaco.yaml", text), &compose, &ManifestFiles(directory.clone()));
     let Resolved { document, compose, .. } =
-        resolved.map_err(|problems| jaco_api::manifest::render(&problems, false))?;
+        resolved.map_err(|problems| jaco_manifest::render(&problems, false))?;
     let mut compose: Value = serde_json::from_str(&compose)?;
     for (service, (schedule, _)) in &document.services {
         let image = match schedule.mode {
@@ -256,7 +254,7 @@ fn batches(all: Vec<PreparedManifest>) -> Vec<Vec<PreparedManifest>> {
 
 fn claims(document: &ManifestDocument) -> BTreeSet<String> {
     let ports = document.services.values().flat_map(|(schedule, _)| &schedule.ports);
-    let port = |p: &jaco_api::model::PublishedPort| {
+    let port = |p: &jaco_model::model::PublishedPort| {
         let protocol = if p.protocol == Protocol::Tcp { "tcp" } else { "udp" };
         p.published.map(|n| format!("{n}/{protocol}"))
     };

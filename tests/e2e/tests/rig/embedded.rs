@@ -2,9 +2,11 @@
 
 use std::{io, path::PathBuf, thread};
 
+use jaco_client::Manifest;
 use jaco_e2e::{Bench, Outcome};
-use jaco_engine::{Node, NodeConfig, client::Manifest, node::AcmeOptions, runtime::DockerRuntime};
+use jaco_engine::{Node, NodeConfig, node::AcmeOptions};
 use jaco_harness::{NetworkProbe, Timeout, until};
+use jaco_runtime::DockerRuntime;
 use tokio::{runtime::Runtime, sync::oneshot};
 
 /// The first port is a route for every domain, the second one is forwarded.

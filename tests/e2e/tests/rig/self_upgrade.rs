@@ -9,9 +9,9 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{build, model::NodeVersion};
 use jaco_e2e::{Bench, Outcome};
 use jaco_harness::{Node, NodeOptions, Process, Run as _, Timeout, run, until};
+use jaco_model::{build, model::NodeVersion};
 use minisign::KeyPair;
 
 use crate::{

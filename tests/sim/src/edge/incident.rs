@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use jaco_api::model::Availability;
 use jaco_engine::testing::cluster::host_name;
+use jaco_model::model::Availability;
 use rand::{rngs::StdRng, seq::IndexedRandom as _};
 
 use super::EdgeRun;

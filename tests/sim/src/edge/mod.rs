@@ -14,12 +14,12 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{EdgeSettings, ProblemKind};
 use jaco_engine::{
     node::{AcmeOptions, EdgeOptions, IngressOptions},
     testing::{Cluster, cluster::host_name},
 };
 use jaco_ingress::{DnsProvider as _, testing::FakeDns};
+use jaco_model::model::{EdgeSettings, ProblemKind};
 use jaco_net::testing::FakeLan;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use tokio::time::{Instant, sleep};

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::sync::LockExt as _;
+use jaco_model::sync::LockExt as _;
 use jaco_net::testing::FakeLan;
 use tokio::time::{Instant, sleep};
 

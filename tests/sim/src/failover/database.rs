@@ -7,8 +7,9 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{model::Timestamp, sync::LockExt as _};
-use jaco_engine::{clock::Clock as _, testing::SimulatedClock};
+use jaco_engine::testing::SimulatedClock;
+use jaco_model::{model::Timestamp, sync::LockExt as _};
+use jaco_raft::clock::Clock as _;
 use jaco_runtime::{
     container::{ContainerStatus, label},
     testing::FakeRuntime,

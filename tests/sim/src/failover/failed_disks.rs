@@ -1,7 +1,7 @@
 //! Loses the host of the database while no other host has a disk that could take it.
 
-use jaco_api::model::{DiskFault, DiskFaultKind, NodeDisk};
 use jaco_engine::testing::cluster::host_name;
+use jaco_model::model::{DiskFault, DiskFaultKind, NodeDisk};
 use rand::{RngExt as _, seq::IndexedRandom as _};
 
 use super::{Checked, FailoverRun, TAKEOVER_TIME};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use jaco_api::model::Availability;
 use jaco_engine::{node::fence_after_failure, testing::cluster::host_name};
+use jaco_model::model::Availability;
 use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 
 use super::FailoverRun;

@@ -10,8 +10,8 @@ mod incident;
 
 use std::{fmt, time::Duration};
 
-use jaco_api::model::{CopyRole, Span, StandbyStatus, TransferKind, WriterStatus};
 use jaco_client::Apply;
+use jaco_model::model::{CopyRole, Span, StandbyStatus, TransferKind, WriterStatus};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
 use serde_json::json;
 use tokio::time::{Instant, sleep};

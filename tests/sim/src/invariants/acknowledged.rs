@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::model::{AuditEvent, AuditKind};
 use jaco_engine::testing::replay::ReplayedEntry;
+use jaco_model::model::{AuditEvent, AuditKind};
 
 use super::{Broken, Invariant};
 use crate::world::World;

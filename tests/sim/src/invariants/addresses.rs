@@ -11,8 +11,9 @@ use std::{
 };
 
 use ipnet::IpNet;
-use jaco_api::model::{NodeId, NodeName, Subnet, SubnetKey, VirtualAddressKey};
-use jaco_engine::{state::State, testing::replay::ReplayedEntry};
+use jaco_engine::testing::replay::ReplayedEntry;
+use jaco_model::model::{NodeId, NodeName, Subnet, SubnetKey, VirtualAddressKey};
+use jaco_state::state::State;
 
 use super::{Broken, Invariant};
 use crate::world::World;
@@ -72,7 +73,7 @@ impl Invariant for Addresses {
         blocks.sort_unstable();
         // The prefixes are sorted, so overlapping ones are neighbours.
         for pair in blocks.windows(2) {
-            if jaco_api::model::overlap(pair[0].0, pair[1].0) {
+            if jaco_model::model::overlap(pair[0].0, pair[1].0) {
                 return Err(format!("entry {}: {:?} and {:?}", step.index, pair[0], pair[1]));
             }
         }
@@ -113,13 +114,13 @@ impl Invariant for Addresses {
             for (network, prefix) in host.engine().subnets() {
                 // Blocks do not overlap, so a bridge with the prefix of one is in no other.
                 let same = in_use.iter().find(|s| s.prefix == prefix);
-                let overlaps = |s: &&&Arc<Subnet>| jaco_api::model::overlap(s.prefix, prefix);
+                let overlaps = |s: &&&Arc<Subnet>| jaco_model::model::overlap(s.prefix, prefix);
                 let owner = same.or_else(|| in_use.iter().find(overlaps));
                 let Some(SubnetKey { deployment, network: of, node: on }) = owner.map(|s| &s.key)
                 else {
                     continue;
                 };
-                let own = jaco_api::model::NetworkSpec::engine_name(deployment, of);
+                let own = jaco_model::model::NetworkSpec::engine_name(deployment, of);
                 if *on != node.id || own != network {
                     return Err(format!(
                         "{name} has {network} with {prefix}, which {deployment} has on node {on}"

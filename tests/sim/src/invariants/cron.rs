@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::model::{DeploymentName, Intent, ServiceName, Timestamp};
 use jaco_engine::testing::{engine::Act, replay::ReplayedEntry};
+use jaco_model::model::{DeploymentName, Intent, ServiceName, Timestamp};
 
 use super::{Broken, Invariant};
 use crate::{

@@ -1,13 +1,13 @@
 //! Checks that no step of a rollout leaves fewer running replicas than the service's minimum.
 
-use jaco_api::model::{
+use jaco_engine::testing::replay::{EntryContent, ReplayedEntry};
+use jaco_model::model::{
     DeploymentName, DeploymentPhase, Intent, Replica, RolloutPhase, ServiceDefinition, ServiceName,
     Slot,
 };
-use jaco_engine::{
+use jaco_state::{
     command::{Command, Outcome},
     state::State,
-    testing::replay::{EntryContent, ReplayedEntry},
 };
 
 use super::{Broken, Invariant};

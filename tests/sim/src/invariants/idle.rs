@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use jaco_engine::state::State;
+use jaco_state::state::State;
 
 use super::{Broken, Invariant};
 use crate::world::World;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::model::{DeploymentName, ServiceName, Slot};
 use jaco_engine::testing::replay::ReplayedEntry;
+use jaco_model::model::{DeploymentName, ServiceName, Slot};
 
 use super::{Broken, Invariant};
 

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use jaco_api::model::{DeploymentPhase, Digest, ProblemKind, Timestamp};
-use jaco_engine::{state::State, summary::problems::find_symptoms};
+use jaco_model::model::{DeploymentPhase, Digest, ProblemKind, Timestamp};
+use jaco_state::{state::State, summary::problems::find_symptoms};
 
 use super::{Broken, Invariant};
 use crate::{

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::model::{NodeId, ReplicaId};
 use jaco_engine::testing::replay::ReplayedEntry;
+use jaco_model::model::{NodeId, ReplicaId};
 use jaco_runtime::container::label;
 
 use super::{Broken, Invariant};

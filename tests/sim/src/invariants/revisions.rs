@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use jaco_api::model::{DeploymentName, UpdateOrder};
 use jaco_engine::testing::replay::ReplayedEntry;
 
 use super::{Broken, Invariant};
-use jaco_engine::state::StoredRevision;
+use jaco_model::model::{DeploymentName, UpdateOrder};
+use jaco_state::state::StoredRevision;
 
 #[derive(Default)]
 pub(super) struct Revisions {

@@ -1,8 +1,9 @@
 //! Checks that a sidecar is on the node of its main service and finally shares the current container of it.
 
-use jaco_api::model::Intent;
-use jaco_engine::{state::State, testing::replay::ReplayedEntry};
+use jaco_engine::testing::replay::ReplayedEntry;
+use jaco_model::model::Intent;
 use jaco_runtime::container::label;
+use jaco_state::state::State;
 
 use super::{Broken, Invariant};
 use crate::world::World;

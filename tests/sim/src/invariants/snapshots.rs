@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
-use jaco_engine::{
-    state::{State, snapshot},
-    testing::replay::{EntryContent, ReplayedEntry},
-};
+use jaco_engine::testing::replay::{EntryContent, ReplayedEntry};
+use jaco_state::state::{State, snapshot};
 
 use super::{Broken, Invariant};
 

@@ -9,8 +9,8 @@ use std::{
     sync::Arc,
 };
 
-use jaco_api::model::{Availability, DeploymentPhase};
-use jaco_engine::state::State;
+use jaco_model::model::{Availability, DeploymentPhase};
+use jaco_state::state::State;
 
 use super::{Broken, Invariant};
 use crate::{

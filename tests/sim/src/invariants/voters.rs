@@ -1,8 +1,8 @@
 //! Checks that the number of voters is odd and at most seven. Two voters are only allowed while the last
 //! node transfers the leadership before it leaves.
 
-use jaco_api::model::Availability;
 use jaco_engine::testing::replay::{EntryContent, ReplayedEntry};
+use jaco_model::model::Availability;
 
 use super::{Broken, Invariant};
 

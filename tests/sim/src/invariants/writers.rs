@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use jaco_api::model::DeploymentPhase;
+use jaco_model::model::DeploymentPhase;
 
 use super::{Broken, Invariant};
 use crate::{

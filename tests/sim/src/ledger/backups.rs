@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use jaco_api::model::{NodeName, Timestamp, VolumeBackup};
+use jaco_model::model::{NodeName, Timestamp, VolumeBackup};
 
 use super::{
     files::Write,

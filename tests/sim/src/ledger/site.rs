@@ -8,18 +8,18 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{COPIES_VOLUME_PREFIX, NodeName, NodeStatus, Timestamp, VolumeCopy};
 use jaco_client::Client;
 use jaco_engine::{
     node::MountTable,
-    raft::voters::voters_of,
-    state::State,
     testing::{
         Cluster, Host,
         cluster::{EPOCH, host_name},
     },
 };
+use jaco_model::model::{COPIES_VOLUME_PREFIX, NodeName, NodeStatus, Timestamp, VolumeCopy};
+use jaco_raft::raft::voters::voters_of;
 use jaco_runtime::ContainerRuntime as _;
+use jaco_state::state::State;
 use tokio::time::Instant;
 
 use crate::world::{restore::ClusterBackup, streams::Streams};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::model::Timestamp;
+use jaco_model::model::Timestamp;
 
 use super::files::Write;
 use crate::invariants::Violation;

@@ -6,11 +6,11 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{
+use jaco_engine::testing::{NodeOutcomes, TrafficSource};
+use jaco_model::{
     model::{Health, ProblemSubject, ReplicaId, RequestOutcomes},
     sync::LockExt as _,
 };
-use jaco_engine::testing::{NodeOutcomes, TrafficSource};
 use jaco_runtime::{
     container::{Container, ContainerStatus, label},
     testing::FakeRuntime,

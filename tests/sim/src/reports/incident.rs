@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use jaco_api::model::Availability;
 use jaco_client::{MoveOptions, VolumeBackupOptions};
 use jaco_engine::testing::cluster::host_name;
+use jaco_model::model::Availability;
 use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 
 use super::{

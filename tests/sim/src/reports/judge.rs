@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use jaco_api::model::ClusterProblem;
+use jaco_model::model::ClusterProblem;
 use tokio::time::Instant;
 
 use super::Checked;

@@ -16,13 +16,13 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{
-    ClusterProblem, ExpectedLoss, NodeStatus, NotificationChannel, NotificationKind, ProblemKind,
-    Remedy, RolloutPhase, VolumeExposure,
-};
 use jaco_backup::RecoveryKey;
 use jaco_client::{Client, Error};
 use jaco_engine::testing::Cluster;
+use jaco_model::model::{
+    ClusterProblem, ExpectedLoss, NodeStatus, NotificationChannel, NotificationKind, ProblemKind,
+    Remedy, RolloutPhase, VolumeExposure,
+};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
 use tokio::time::{Instant, sleep};
 

@@ -1,13 +1,13 @@
 //! An operator who knows nothing but the remedies.
 
-use jaco_api::model::{
-    Availability, ClusterProblem, OperatorAction as Action, Remedy, Span, Timestamp,
-};
 use jaco_client::{
     DeploymentRestoreOptions, Error, PromoteOptions, RestoreOptions, TaskOptions,
     VolumeBackupOptions,
 };
 use jaco_engine::testing::cluster::EPOCH;
+use jaco_model::model::{
+    Availability, ClusterProblem, OperatorAction as Action, Remedy, Span, Timestamp,
+};
 
 use super::{Checked, ReportsRun, project::Release};
 use crate::invariants::Violation;

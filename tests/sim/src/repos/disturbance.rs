@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use jaco_api::model::Availability;
 use jaco_client::SyncOptions;
 use jaco_engine::testing::cluster::host_name;
 use jaco_git::testing::FakeOperation;
+use jaco_model::model::Availability;
 
 use super::RepoSite;
 

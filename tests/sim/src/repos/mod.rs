@@ -8,8 +8,8 @@ mod site;
 
 use std::{collections::BTreeMap, time::Duration};
 
-use jaco_api::model::{CommitState, GitCommit, StackState};
 use jaco_client::{RepoOptions, SyncOptions};
+use jaco_model::model::{CommitState, GitCommit, StackState};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
 use tokio::time::Instant;
 

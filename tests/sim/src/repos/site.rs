@@ -2,16 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::model::{
+use jaco_client::{RepoOptions, SyncOptions};
+use jaco_engine::testing::{Cluster, cluster::host_name};
+use jaco_git::testing::FakeForge;
+use jaco_model::model::{
     BUILDER_LABEL, ClusterProblem, DeploymentName, Forge, ProblemKind, RepoName, RevisionOrigin,
     StackState, StackStatus,
 };
-use jaco_client::{RepoOptions, SyncOptions};
-use jaco_engine::{
-    summary::repos::describe_stacks,
-    testing::{Cluster, cluster::host_name},
-};
-use jaco_git::testing::FakeForge;
+use jaco_state::summary::repos::describe_stacks;
 use tokio::time::{Instant, sleep};
 
 use crate::{ledger::Site, run::scratch};

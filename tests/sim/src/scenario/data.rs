@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use jaco_api::model::Availability;
+use jaco_model::model::Availability;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
 use super::{DataSource, Deployment, Event, Fault, Layout, Operation, Scenario, span, weighted};

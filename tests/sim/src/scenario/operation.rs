@@ -1,6 +1,6 @@
 //! Defines the operations of operators.
 
-use jaco_api::model::Availability;
+use jaco_model::model::Availability;
 use rand::{RngExt as _, rngs::StdRng};
 
 use super::{DataSource, Layout, weighted};

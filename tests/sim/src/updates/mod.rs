@@ -7,9 +7,9 @@ mod site;
 
 use std::time::Duration;
 
-use jaco_api::model::{OperatorAction, ServiceName};
 use jaco_backup::RecoveryKey;
 use jaco_client::{DataRollbackOptions, MoveOptions, UpdateOptions, VolumeBackupOptions};
+use jaco_model::model::{OperatorAction, ServiceName};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
 use serde_json::json;
 use tokio::time::Instant;

@@ -2,13 +2,13 @@
 
 use std::{collections::BTreeSet, fs, io::Write as _, path::PathBuf, time::Duration};
 
-use jaco_api::model::{
+use jaco_client::{Applied, Apply, Error};
+use jaco_model::model::{
     ClusterProblem, DeploymentName, DeploymentState, DeploymentUpdates, Digest, Intent,
     MountSource, NodeName,
 };
-use jaco_client::{Applied, Apply, Error};
-use jaco_engine::{state::State, summary};
 use jaco_runtime::container::{Container, ContainerStatus, label};
+use jaco_state::{state::State, summary};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};

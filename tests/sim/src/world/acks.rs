@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::model::{AuditEvent, AuditKind};
+use jaco_model::model::{AuditEvent, AuditKind};
 
 /// The event that the audit log must contain for an acknowledged write.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use jaco_api::model::{Availability, DeploymentPhase, NodeStatus, RunHistory, Timestamp};
+use jaco_model::model::{Availability, DeploymentPhase, NodeStatus, RunHistory, Timestamp};
 
 use super::{BEGINNING, World, WorldError, data::commands::phase_of, name};
 use crate::scenario::{Deployment, Layout, Operation, Recipe};

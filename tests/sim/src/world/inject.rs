@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use jaco_api::model::Health;
 use jaco_engine::testing::{cluster::host_name, network::NetworkConditions};
+use jaco_model::model::Health;
 use jaco_runtime::{
     RuntimeError,
     container::{Container, label},

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, sync::Mutex};
 
-use jaco_api::sync::LockExt as _;
 use jaco_client::{Client, Error, JoinToken, Joined};
+use jaco_model::sync::LockExt as _;
 
 /// The tokens that each host has been given since it last joined.
 #[derive(Default)]

@@ -179,7 +179,7 @@ fn placement(deployment: Deployment, recipe: &Recipe, hosts: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::manifest::{Source, check};
+    use jaco_manifest::{Source, check};
 
     use super::*;
 

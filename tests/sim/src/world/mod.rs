@@ -22,21 +22,19 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{ContainerSpec, NodeId};
-use jaco_engine::{
-    raft::RaftTiming,
-    state::State,
-    testing::{
-        Cluster, Host, Replay,
-        cluster::{EPOCH, host_name},
-        network::NetworkConditions,
-        replay::{EntryContent, ReplayError, ReplayedEntry},
-    },
+use jaco_engine::testing::{
+    Cluster, Host, Replay,
+    cluster::{EPOCH, host_name},
+    network::NetworkConditions,
+    replay::{EntryContent, ReplayError, ReplayedEntry},
 };
+use jaco_model::model::{ContainerSpec, NodeId};
+use jaco_raft::raft::RaftTiming;
 use jaco_runtime::{
     container::{Container, ContainerRequest, ContainerRuntime as _, Labels, label},
     testing::FakeRuntime,
 };
+use jaco_state::state::State;
 use tokio::{sync::mpsc, time::Instant};
 
 use self::{
@@ -417,4 +415,4 @@ pub fn name(at: usize) -> String {
 }
 
 /// The time that all clocks show at the start.
-pub const BEGINNING: jaco_api::model::Timestamp = EPOCH;
+pub const BEGINNING: jaco_model::model::Timestamp = EPOCH;

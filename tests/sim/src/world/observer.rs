@@ -9,11 +9,9 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::NodeId;
-use jaco_engine::{
-    rpc::Membership,
-    testing::engine::{Act, EngineChangeObserver},
-};
+use jaco_control::rpc::Membership;
+use jaco_engine::testing::engine::{Act, EngineChangeObserver};
+use jaco_model::model::NodeId;
 use jaco_runtime::{
     container::{Container, label},
     testing::FakeRuntime,

@@ -2,12 +2,12 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use jaco_api::{
+use jaco_client::{Client, Error, IssueToken};
+use jaco_engine::testing::cluster::host_name;
+use jaco_model::{
     error::ErrorCode,
     model::{AuditKind, Availability, DeploymentName, Identity, NodeName, Role},
 };
-use jaco_client::{Client, Error, IssueToken};
-use jaco_engine::testing::cluster::host_name;
 use tokio::time::Instant;
 
 use super::{

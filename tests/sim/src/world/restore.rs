@@ -2,11 +2,13 @@
 
 use std::{fs::File, path::PathBuf, sync::Arc};
 
-use jaco_api::model::{NodeName, Timestamp};
 use jaco_backup::{
     BackupArchive, BackupError, RecoveryKey, RecoverySecret, RestoreOrder, StagedRestore,
 };
-use jaco_engine::{backup::BackupSource, contents::ContentStore, state::State, testing::Host};
+use jaco_control::contents::ContentStore;
+use jaco_engine::{backup::BackupSource, testing::Host};
+use jaco_model::model::{NodeName, Timestamp};
+use jaco_state::state::State;
 
 use super::{World, WorldError};
 

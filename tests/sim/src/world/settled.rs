@@ -5,12 +5,13 @@ use std::{
     sync::Arc,
 };
 
-use jaco_api::model::{
+use jaco_model::model::{
     Availability, DeploymentState, Intent, Mode, NodeName, NodeStatus, Replica, ReplicaState,
     RolloutPhase,
 };
-use jaco_engine::{raft::voters::voters_of, state::State, summary};
+use jaco_raft::raft::voters::voters_of;
 use jaco_runtime::container::{Container, label};
+use jaco_state::{state::State, summary};
 
 use super::World;
 use crate::scenario::Deployment;

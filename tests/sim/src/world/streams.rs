@@ -10,18 +10,22 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_control::{
+    contents::ContentStore,
+    rpc::{self, Api, ClusterInit, CreatedCluster, Joined, Membership, Peers, Server},
+};
+use jaco_engine::{
+    node::testing::{HostServices, member_server},
+    testing::Host,
+};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Identity, Node, NodeName, Principal},
     sync::LockExt as _,
 };
-use jaco_engine::{
-    contents::ContentStore,
-    node::testing::{HostServices, member_server},
+use jaco_raft::{
     pki::{JoinSecret, PeerIdentity},
     raft::PeerServer,
-    rpc::{self, Api, ClusterInit, CreatedCluster, Joined, Membership, Peers, Server},
-    testing::Host,
 };
 use tokio::sync::{mpsc, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};

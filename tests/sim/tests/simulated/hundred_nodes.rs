@@ -8,17 +8,15 @@ use std::{
     time::{Duration, Instant as WallClock},
 };
 
-use jaco_api::model::{Intent, NodeCondition};
-use jaco_engine::{
-    scheduler,
-    testing::{Cluster, cluster::EPOCH},
-};
+use jaco_engine::testing::{Cluster, cluster::EPOCH};
+use jaco_model::model::{Intent, NodeCondition};
 use jaco_sim::{
     run::scratch,
     runner::lower_priority,
     scenario::{Deployment, Recipe},
     world::manifest::manifest,
 };
+use jaco_state::scheduler;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::time::Instant;
 
@@ -94,7 +92,7 @@ async fn the_loss_of_one_of_a_hundred_nodes_is_replanned_within_a_second() {
     let known = Instant::now();
     let wall = WallClock::now();
     until("all its replicas to be placed elsewhere", Duration::from_secs(10), || {
-        let elsewhere = |r: &&std::sync::Arc<jaco_api::model::Replica>| {
+        let elsewhere = |r: &&std::sync::Arc<jaco_model::model::Replica>| {
             r.intent == Intent::Run && r.node != lost
         };
         state().replicas().filter(elsewhere).count() >= all

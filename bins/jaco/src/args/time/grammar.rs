@@ -2,7 +2,7 @@
 
 use std::{sync::LazyLock, time::Duration};
 
-use jaco_api::model::Timestamp;
+use jaco_model::model::Timestamp;
 use jiff::{
     civil::{Date, Time},
     tz::{Offset, TimeZone},

@@ -2,7 +2,7 @@
 
 mod grammar;
 
-use jaco_api::model::{Timestamp, VolumeBackupId};
+use jaco_model::model::{Timestamp, VolumeBackupId};
 use jiff::tz::TimeZone;
 
 pub use self::grammar::InvalidTime;

@@ -8,11 +8,11 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::NodeName;
 use jaco_client::{
     Builder, Client, SshDestination, Trust,
     context::{Context, Contexts, Environment},
 };
+use jaco_model::model::NodeName;
 use serde::{Deserialize, Serialize};
 
 use super::{init::InitArgs, recovery_key};

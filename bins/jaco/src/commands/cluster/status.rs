@@ -1,7 +1,7 @@
 //! Implements `jaco cluster status`: prints what the node that answers knows, before and after init.
 
-use jaco_api::model::{ClusterStatus, EdgeStatus};
 use jaco_client::{BackupScheduleStatus, Client};
+use jaco_model::model::{ClusterStatus, EdgeStatus};
 use serde::Serialize;
 
 use crate::{

@@ -1,8 +1,8 @@
 //! Implements `jaco cluster transfer-leader`, which makes another voter the leader.
 
 use clap::Args;
-use jaco_api::model::NodeName;
 use jaco_client::Client;
+use jaco_model::model::NodeName;
 use serde::Serialize;
 
 use crate::{args::complete, error::Error, output::Output};

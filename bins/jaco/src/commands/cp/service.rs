@@ -1,7 +1,7 @@
 //! Finds the replicas for a copy that names a service.
 
-use jaco_api::model::ReplicaState;
 use jaco_client::{ApiError, Client, ErrorCode, ReplicaTarget, StatusQuery};
+use jaco_model::model::ReplicaState;
 
 use super::{CpArgs, Side};
 use crate::{

@@ -6,12 +6,12 @@
 use std::{collections::BTreeMap, io::Write as _, path::Path, time::Duration};
 
 use futures::future::join_all;
-use jaco_api::{
+use jaco_backup::{BackupError, OutputFile};
+use jaco_client::{Client, NodeDetail, ProblemQuery, StatusQuery};
+use jaco_model::{
     build,
     model::{CertificateSummary, ClusterStatus, DoctorReport, NodeName, Timestamp},
 };
-use jaco_backup::{BackupError, OutputFile};
-use jaco_client::{Client, NodeDetail, ProblemQuery, StatusQuery};
 use serde::Serialize;
 
 use super::excerpts::{

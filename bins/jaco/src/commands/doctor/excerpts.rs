@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::{
+use jaco_model::{
     error::ErrorCode,
     model::{
         ClusterProblem, CopyRole, DeploymentName, DeploymentState, DeploymentStatus, Health,

@@ -6,8 +6,8 @@ mod excerpts;
 use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
-use jaco_api::model::{DoctorReport, Finding, FindingOutcome, NodeName};
 use jaco_client::Client;
+use jaco_model::model::{DoctorReport, Finding, FindingOutcome, NodeName};
 
 use crate::{
     args::complete,

@@ -3,11 +3,9 @@
 use std::collections::BTreeSet;
 
 use futures::future::try_join_all;
-use jaco_api::{
-    manifest::diff,
-    model::{Change, DeploymentName, Difference},
-};
 use jaco_client::{Client, ErrorCode, RevisionSummary};
+use jaco_manifest::diff;
+use jaco_model::model::{Change, DeploymentName, Difference};
 
 use crate::error::Error;
 

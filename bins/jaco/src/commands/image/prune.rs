@@ -1,8 +1,8 @@
 //! Implements `jaco image prune`, which removes the images that nothing needs any more.
 
 use clap::Args;
-use jaco_api::model::{NodeName, PrunedNode};
 use jaco_client::Client;
+use jaco_model::model::{NodeName, PrunedNode};
 
 use crate::{
     args::complete,

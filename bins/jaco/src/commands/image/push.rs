@@ -1,8 +1,8 @@
 //! Implements `jaco image push`.
 
 use clap::Args;
-use jaco_api::model::{ImageName, NodeName, StoredImage};
 use jaco_client::{Client, ImageLayers, PushedImage};
+use jaco_model::model::{ImageName, NodeName, StoredImage};
 use tokio::{runtime::Handle, sync::watch};
 
 use crate::{

@@ -3,11 +3,11 @@
 use std::{net::SocketAddr, time::Duration};
 
 use clap::Args;
-use jaco_api::model::{NodeName, NodeStatus};
 use jaco_client::{
     Client, SshDestination,
     context::{Contexts, Environment},
 };
+use jaco_model::model::{NodeName, NodeStatus};
 
 use super::issue_join_token::issue_token;
 use crate::{

@@ -1,8 +1,8 @@
 //! Implements `jaco node cordon`, `uncordon` and `drain`, which change how many replicas a node gets.
 
 use clap::Args;
-use jaco_api::model::{Availability, NodeName};
 use jaco_client::{Client, NodeGoal, NodeSummary};
+use jaco_model::model::{Availability, NodeName};
 
 use super::{volumes::warn_about_volumes, wait::wait};
 use crate::{

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use jaco_api::model::{MeshStatus, NodeName};
 use jaco_client::{Client, NodeDetail, TaskState};
+use jaco_model::model::{MeshStatus, NodeName};
 
 use super::list::{cpus, heard, mesh, pairs, share};
 use crate::{

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use jaco_api::model::NodeName;
 use jaco_client::Client;
+use jaco_model::model::NodeName;
 
 use crate::{args::complete, error::Error, output::Output};
 

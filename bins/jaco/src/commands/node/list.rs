@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use jaco_api::model::{EdgeStatus, Node, NodeCondition};
 use jaco_client::{Client, NodeLoad, NodeSummary};
+use jaco_model::model::{EdgeStatus, Node, NodeCondition};
 
 use crate::{
     error::Error,

@@ -13,8 +13,8 @@ mod volumes;
 pub(crate) mod wait;
 
 use clap::Subcommand;
-use jaco_api::model::Availability;
 use jaco_client::Client;
+use jaco_model::model::Availability;
 
 use crate::{cli::GlobalArgs, error::Error, output::Output};
 

@@ -1,11 +1,11 @@
 //! Implements `jaco node remove`, which drains a node and removes it from the cluster.
 
 use clap::Args;
-use jaco_api::model::NodeName;
 use jaco_client::{
     Client, NodeGoal, SshDestination,
     context::{Contexts, Environment},
 };
+use jaco_model::model::NodeName;
 use serde::Serialize;
 
 use super::{

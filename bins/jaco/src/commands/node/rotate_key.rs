@@ -1,8 +1,8 @@
 //! Implements `jaco node rotate-key`, which creates a new private key for a node's WireGuard tunnels.
 
 use clap::Args;
-use jaco_api::model::NodeName;
 use jaco_client::Client;
+use jaco_model::model::NodeName;
 
 use crate::{args::complete, error::Error, output::Output};
 

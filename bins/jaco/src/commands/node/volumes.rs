@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
 
-use jaco_api::model::{
+use jaco_client::{Client, Error, ErrorCode};
+use jaco_model::model::{
     CopyRole, NodeName, VolumeCopy, VolumeDetails, VolumeExposure, VolumeKind, VolumeRef,
 };
-use jaco_client::{Client, Error, ErrorCode};
 
 use crate::{
     output::{Output, Printable, style, table::one_line},

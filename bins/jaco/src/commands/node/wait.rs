@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use jaco_api::model::NodeName;
 use jaco_client::{Client, NodeGoal, Verdict, WaitResult};
+use jaco_model::model::NodeName;
 
 use crate::{error::Error, output::Output};
 

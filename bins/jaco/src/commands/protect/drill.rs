@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use jaco_api::model::{DeploymentName, Drill, DrillResult, DrillStage};
 use jaco_client::Client;
+use jaco_model::model::{DeploymentName, Drill, DrillResult, DrillStage};
 
 use crate::{
     error::Error,

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use jaco_api::model::{BuildLog, DeploymentName, RepoName, StackState};
 use jaco_client::{Client, ErrorCode};
+use jaco_model::model::{BuildLog, DeploymentName, RepoName, StackState};
 use serde_json::json;
 
 use super::find;

@@ -7,11 +7,11 @@ mod sync;
 use std::collections::BTreeSet;
 
 use clap::{Args, Subcommand};
-use jaco_api::{
+use jaco_client::{Client, ConfiguredRepo};
+use jaco_model::{
     model::{BUILDER_LABEL, RepoName, RepoStatus, repo_not_found, units},
     pb,
 };
-use jaco_client::{Client, ConfiguredRepo};
 use serde_json::json;
 
 use self::options::RepoArgs;

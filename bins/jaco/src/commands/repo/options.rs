@@ -7,12 +7,12 @@ use std::{
 };
 
 use clap::{Args, ValueEnum, ValueHint};
-use jaco_api::{
-    manifest::{decode_text, read_env_texts},
+use jaco_client::{ApiError, ErrorCode};
+use jaco_manifest::{decode_text, read_env_texts};
+use jaco_model::{
     model::{Forge, NodeName, units},
     pb::{self, repo_options::Texts},
 };
-use jaco_client::{ApiError, ErrorCode};
 
 use crate::{
     args::{change::WaitFlag, secret::read_secret},

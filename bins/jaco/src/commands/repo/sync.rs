@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, convert::Infallible, slice, time::Duration};
 
 use clap::Args;
-use jaco_api::model::{DeploymentName, OperatorAction, RepoName, RepoStatus, StackState, units};
 use jaco_client::{ApiError, Client, ErrorCode, ErrorSubcode, SyncOptions};
+use jaco_model::model::{DeploymentName, OperatorAction, RepoName, RepoStatus, StackState, units};
 use tokio::time::{Instant, sleep};
 
 use super::find;
@@ -111,7 +111,7 @@ async fn sync(args: &SyncArgs, client: &Client, out: &Output) -> Result<RepoStat
 struct StackReporter<'a> {
     args: &'a SyncArgs,
     out: &'a Output,
-    shown: Option<BTreeMap<String, jaco_api::model::StackStatus>>,
+    shown: Option<BTreeMap<String, jaco_model::model::StackStatus>>,
 }
 
 impl StackReporter<'_> {

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_api::model::{BackupBucket, BackupTarget, ClusterId};
+use jaco_model::model::{BackupBucket, BackupTarget, ClusterId};
 use jaco_s3::{AccessKey, BucketClient, ListDepth, StoreError};
 use tempfile::NamedTempFile;
 

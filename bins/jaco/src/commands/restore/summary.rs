@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeMap, io};
 
-use jaco_api::{
+use jaco_backup::{BackupArchive, BackupError};
+use jaco_model::{
     model::{BackupRecipient, ClusterId, Digest, NodeName, Timestamp},
     pb,
 };
-use jaco_backup::{BackupArchive, BackupError};
 use prost::Message as _;
 use serde::Serialize;
 

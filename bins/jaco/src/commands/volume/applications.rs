@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use jaco_api::model::{VolumeExposure, VolumeTransfer};
 use jaco_client::{Client, VolumeBackupOptions};
+use jaco_model::model::{VolumeExposure, VolumeTransfer};
 
 use super::{
     follow::follow,

@@ -10,14 +10,14 @@ use std::{
 use bytes::Bytes;
 use clap::Args;
 use futures::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
-use jaco_api::model::{
-    CopyConsistency, CopyId, NodeName, VolumeBackup, VolumeBackupId, VolumeId, VolumeRef,
-    VolumeTransfer,
-};
 use jaco_client::{
     Client, DumpOptions, ExportOptions, ImportOptions, StartedTransfer, VolumeHandle,
 };
 use jaco_durable::{Draft, directory_of};
+use jaco_model::model::{
+    CopyConsistency, CopyId, NodeName, VolumeBackup, VolumeBackupId, VolumeId, VolumeRef,
+    VolumeTransfer,
+};
 use serde::Serialize;
 
 use super::{

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use jaco_api::model::{VolumeBackupId, VolumeExposure, VolumeId, VolumeRef, VolumeTransfer};
 use jaco_client::{Client, ErrorCode, PromoteOptions, VolumeBackupOptions};
+use jaco_model::model::{VolumeBackupId, VolumeExposure, VolumeId, VolumeRef, VolumeTransfer};
 
 use super::{
     applications::{BackupRound, BackupScope},

@@ -1,6 +1,6 @@
 //! Keeps `--node` working where `--from` or `--to` has replaced it.
 
-use jaco_api::model::NodeName;
+use jaco_model::model::NodeName;
 
 use crate::output::Output;
 

@@ -6,8 +6,8 @@ use std::{
 };
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use jaco_api::model::{ReplicaState, ReplicaStatus, TransferPhase, VolumeTransfer};
 use jaco_client::{Client, StatusQuery};
+use jaco_model::model::{ReplicaState, ReplicaStatus, TransferPhase, VolumeTransfer};
 
 use crate::{
     error::Error,

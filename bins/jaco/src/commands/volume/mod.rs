@@ -12,8 +12,8 @@ pub(crate) mod transfers;
 mod undelete;
 
 use clap::Subcommand;
-use jaco_api::model::NodeName;
 use jaco_client::{Client, ForgetVolumeOptions};
+use jaco_model::model::NodeName;
 use serde::Serialize;
 
 use crate::{

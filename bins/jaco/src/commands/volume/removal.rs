@@ -1,8 +1,8 @@
 //! Implements `jaco volume remove`.
 
 use clap::Args;
-use jaco_api::model::{NodeName, VolumeBackupId};
 use jaco_client::{Client, RemoveVolumeOptions, VolumeHandle};
+use jaco_model::model::{NodeName, VolumeBackupId};
 use serde::Serialize;
 
 use crate::{args::complete, error::Error, output::Output, resources::backups::describe_backup};

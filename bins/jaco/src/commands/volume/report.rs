@@ -2,8 +2,8 @@
 
 use std::{fmt::Write as _, time::Duration};
 
-use jaco_api::model::{TransferKind, VolumeCopy, VolumeRef, VolumeTransfer};
 use jaco_client::Client;
+use jaco_model::model::{TransferKind, VolumeCopy, VolumeRef, VolumeTransfer};
 
 use super::follow::follow;
 use crate::{

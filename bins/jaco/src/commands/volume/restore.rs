@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use clap::Args;
-use jaco_api::model::{
+use jaco_client::{Client, DeploymentRestoreOptions, RestoreOptions, StatusQuery};
+use jaco_model::model::{
     CopyConsistency, CopyId, DeploymentName, NodeName, Timestamp, VolumeBackupId, VolumeId,
     VolumeRef, VolumeTransfer,
 };
-use jaco_client::{Client, DeploymentRestoreOptions, RestoreOptions, StatusQuery};
 
 use super::{
     compat::NodeAsTarget,

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use jaco_api::model::{Availability, CopyId, NodeName, TransferKind, VolumeId, VolumeRef};
 use jaco_client::{Client, CloneOptions, EvacuateOptions, MoveOptions};
+use jaco_model::model::{Availability, CopyId, NodeName, TransferKind, VolumeId, VolumeRef};
 
 use super::{
     compat::NodeAsSource,

@@ -1,8 +1,8 @@
 //! Implements `jaco volume undelete`.
 
 use clap::Args;
-use jaco_api::model::{CopyId, VolumeCopy, VolumeId, VolumeRef, VolumeTransfer};
 use jaco_client::{Client, UndeleteOptions};
+use jaco_model::model::{CopyId, VolumeCopy, VolumeId, VolumeRef, VolumeTransfer};
 
 use super::{follow::follow, report::print_warnings, transfers::TransferTimeLimit};
 use crate::{args::hazards::AllowFlag, error::Error, output::Output};

@@ -14,7 +14,7 @@ use std::{
 };
 
 use flate2::{Compression, write::GzEncoder};
-use jaco_api::model::{Digest, NodeVersion};
+use jaco_model::model::{Digest, NodeVersion};
 use tokio::sync::Notify;
 
 use crate::upgrades::{

@@ -4,7 +4,7 @@ mod fixture;
 
 use std::{fs, os::unix::fs::symlink, time::Duration};
 
-use jaco_api::{error::ErrorCode, model::UpgradeOutcome};
+use jaco_model::{error::ErrorCode, model::UpgradeOutcome};
 
 use super::{
     UpgradeError,

@@ -1,11 +1,11 @@
 //! Tests the output of the commands that read manifests or wait for replicas.
 
-use jaco_api::{
+use jaco_client::testing::pb;
+use jaco_manifest::{Diagnostic, Severity};
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::{Diagnostic, Severity},
     model::{DeploymentName, DeploymentState, Reason, ReplicaState, RolloutPhase, RolloutStatus},
 };
-use jaco_client::testing::pb;
 
 use super::{jaco, replica, service, shop, stdout};
 

@@ -2,12 +2,12 @@
 
 use std::{collections::BTreeMap, fs, path::Path};
 
-use jaco_api::{
+use jaco_backup::{BackupMeta, BackupPart, BackupWriter, RecoveryKey, SealedKeys};
+use jaco_client::testing::FakeCluster;
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Digest, Timestamp},
 };
-use jaco_backup::{BackupMeta, BackupPart, BackupWriter, RecoveryKey, SealedKeys};
-use jaco_client::testing::FakeCluster;
 
 use super::jaco;
 

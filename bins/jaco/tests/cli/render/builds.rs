@@ -1,6 +1,7 @@
 //! Tests which images services with `build` get.
 
-use jaco_api::{manifest::Diagnostic, model::Digest};
+use jaco_manifest::Diagnostic;
+use jaco_model::model::Digest;
 
 use super::laptop::Laptop;
 

@@ -2,14 +2,14 @@
 
 use std::fs;
 
-use jaco_api::{
+use jaco_client::testing::FakeCluster;
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         CertificatePhase, CertificateSource, CertificateSummary, Digest, Listener, NodeRoutes,
         RouteMatch, ServedCertificate, ServedDomain, ServedRoute, ServedUpstream,
     },
 };
-use jaco_client::testing::FakeCluster;
 
 use super::{NOW, Timestamp, ago, jaco, shop};
 

@@ -1,7 +1,7 @@
 //! Tests the output of the commands for the cluster and its tokens.
 
-use jaco_api::model::{NodeStatus, PoolStatus, RaftRole};
 use jaco_client::testing::{FakeCluster, pb};
+use jaco_model::model::{NodeStatus, PoolStatus, RaftRole};
 
 use super::{hide_recovery_key, jaco, member};
 

@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use jaco_api::model::{MemberStatus, NodeStatus, RaftRole};
+use jaco_model::model::{MemberStatus, NodeStatus, RaftRole};
 use jaco_test_machine::reserve_address;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, SanType};
 use rustls::pki_types::PrivateKeyDer;

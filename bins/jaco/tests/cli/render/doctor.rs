@@ -1,10 +1,10 @@
 //! Tests the output of `jaco doctor`.
 
-use jaco_api::{
+use jaco_client::testing::FakeCluster;
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Check, DoctorReport, Finding, FindingOutcome, Timestamp},
 };
-use jaco_client::testing::FakeCluster;
 
 use super::jaco;
 

@@ -1,7 +1,7 @@
 //! Tests the commands that people type out of Docker Compose habit.
 
-use jaco_api::model::ReplicaState;
 use jaco_client::testing::pb;
+use jaco_model::model::ReplicaState;
 
 use super::{laptop::Laptop, readable::record_revisions, replica};
 

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use jaco_api::model::Digest;
 use jaco_client::testing::{FakeCluster, pb};
+use jaco_model::model::Digest;
 
 use super::{
     NOW, jaco,

@@ -2,8 +2,8 @@
 
 use std::{fs, path::Path, process::Stdio, time::Duration};
 
-use jaco_api::model::Digest;
 use jaco_client::testing::FakeCluster;
+use jaco_model::model::Digest;
 use tokio::process::Command;
 
 pub(super) const LAYER: &[u8] = b"the only layer";

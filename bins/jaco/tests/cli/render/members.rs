@@ -1,10 +1,10 @@
 //! Tests the output of the commands for nodes.
 
-use jaco_api::{
+use jaco_client::testing::{FakeCluster, pb};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::ReplicaState,
 };
-use jaco_client::testing::{FakeCluster, pb};
 
 use super::{jaco, replica};
 

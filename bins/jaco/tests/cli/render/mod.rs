@@ -36,14 +36,6 @@ use std::{
 };
 
 use clap::Parser as _;
-use jaco_api::{
-    error::{ApiError, ErrorCode},
-    model::{
-        DeploymentState, DeploymentStatus, Health, Hidden, MemberStatus, NodeId, NodeStatus,
-        RaftRole, Reason, ReplicaState, ReplicaStatus, RolloutPhase, RolloutStatus, RouteOptions,
-        RouteSpec, ServiceStatus, Timestamp, TlsMode,
-    },
-};
 use jaco_cli::{
     cli::{Cli, Format},
     commands,
@@ -51,6 +43,14 @@ use jaco_cli::{
     output::{Output, Width},
 };
 use jaco_client::testing::{FakeCluster, pb};
+use jaco_model::{
+    error::{ApiError, ErrorCode},
+    model::{
+        DeploymentState, DeploymentStatus, Health, Hidden, MemberStatus, NodeId, NodeStatus,
+        RaftRole, Reason, ReplicaState, ReplicaStatus, RolloutPhase, RolloutStatus, RouteOptions,
+        RouteSpec, ServiceStatus, Timestamp, TlsMode,
+    },
+};
 
 #[derive(Clone, Default)]
 struct Buffer(Arc<Mutex<Vec<u8>>>);

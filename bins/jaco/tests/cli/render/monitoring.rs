@@ -1,7 +1,7 @@
 //! Tests `problems`, `explain`, `top --since` and `notify`.
 
-use jaco_api::model::{OperatorAction, Remedy};
 use jaco_client::testing::pb;
+use jaco_model::model::{OperatorAction, Remedy};
 
 use super::{jaco, shop};
 

@@ -1,12 +1,12 @@
 //! Tests that output for people fits their terminal and says what has happened.
 
-use jaco_api::model::{
-    DeploymentState, Health, ReplicaEvent, ReplicaState, ReplicaStatus, RolloutPhase, RolloutStatus,
-};
 use jaco_cli::output::Width;
 use jaco_client::{
     Manifest,
     testing::{FakeCluster, pb},
+};
+use jaco_model::model::{
+    DeploymentState, Health, ReplicaEvent, ReplicaState, ReplicaStatus, RolloutPhase, RolloutStatus,
 };
 
 use super::{NOW, ago, jaco, jaco_with, laptop::Laptop, members::node_b, replica, shop};

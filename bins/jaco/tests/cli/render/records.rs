@@ -1,7 +1,7 @@
 //! Tests the output of logs, events and the audit log.
 
-use jaco_api::model::{Actor, AuditEvent, AuditKind, Identity, ReplicaEvent, ReplicaState};
 use jaco_client::testing::pb;
+use jaco_model::model::{Actor, AuditEvent, AuditKind, Identity, ReplicaEvent, ReplicaState};
 
 use super::{ago, jaco, jaco_with, shop};
 
@@ -129,7 +129,7 @@ async fn the_text_of_users_forges_no_line_and_moves_no_cursor() {
             node: "node-a".parse().unwrap(),
             generation: 1,
             state: ReplicaState::Failed,
-            reason: Some(jaco_api::model::Reason { code: None, message: forged.to_owned() }),
+            reason: Some(jaco_model::model::Reason { code: None, message: forged.to_owned() }),
             exit_code: None,
         }];
         let replica = "shop.web.1".into();

@@ -10,16 +10,16 @@ use std::{
 };
 
 use clap::Parser as _;
-use jaco_api::{
-    error::{ApiError, ErrorCode},
-    model::Timestamp,
-};
 use jaco_backup::{
     BackupMeta, BackupPart, BackupWriter, DataKeys, RecoveryKey, RestoreOrder, SealedKeys,
     StagedRestore, testing::frame_tar,
 };
 use jaco_cli::{cli::Cli, dial::Environment, output::Output};
 use jaco_client::testing::{FakeCluster, pb};
+use jaco_model::{
+    error::{ApiError, ErrorCode},
+    model::Timestamp,
+};
 use prost::Message as _;
 
 use super::{Buffer, NOW, jaco, printed};

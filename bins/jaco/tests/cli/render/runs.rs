@@ -1,10 +1,10 @@
 //! Tests the output for services with a schedule and their runs.
 
-use jaco_api::model::{
+use jaco_client::testing::FakeCluster;
+use jaco_model::model::{
     Concurrency, CronStatus, DeploymentState, DeploymentStatus, ReplicaState, RunState, RunStatus,
     ServiceStatus, Timestamp,
 };
-use jaco_client::testing::FakeCluster;
 
 use crate::render::{ago, jaco, replica, service};
 

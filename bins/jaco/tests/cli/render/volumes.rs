@@ -1,9 +1,9 @@
 //! Tests the commands that show or change volumes, or take a node or a deployment away from them.
 
 use clap::{Parser as _, error::ErrorKind};
-use jaco_api::error::{ApiError, ErrorCode};
 use jaco_cli::{cli::Cli, output::Width};
 use jaco_client::testing::{FakeCluster, pb};
+use jaco_model::error::{ApiError, ErrorCode};
 
 use super::{jaco, jaco_with, members::node_b, shop, stdout};
 

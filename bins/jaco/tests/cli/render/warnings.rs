@@ -66,7 +66,10 @@ async fn a_warning_that_still_holds_is_counted_in_one_line() {
     assert_shown(stdout(&fixture.run(&["apply", "-o", "json"], |_| ()).await));
     let file = fs::read_dir(fixture.stack.path("cache/warnings")).unwrap().next().unwrap();
     let stored = fs::read_to_string(file.unwrap().path()).unwrap();
-    assert!(stored.lines().all(|line| line.parse::<jaco_api::model::Digest>().is_ok()), "{stored}");
+    assert!(
+        stored.lines().all(|line| line.parse::<jaco_model::model::Digest>().is_ok()),
+        "{stored}"
+    );
 }
 
 #[tokio::test]

@@ -3,19 +3,19 @@
 
 use std::collections::BTreeSet;
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{DeploymentName, DeploymentPhase, Principal, ServiceName},
 };
-
-use super::{Effect, Owner, Owners, Proposal, Use, refusal, resources::Resource, review};
-use crate::{
-    admission::{
-        StorageFacts, covers, open_definition, permit_change, token, volumes::without_own_paths,
-    },
+use jaco_state::{
     command::{AdoptVolumes, Command, ImageChange, ScaleDeployment, SetFile},
     seal::Keyring,
     state::State,
+};
+
+use super::{Effect, Owner, Owners, Proposal, Use, refusal, resources::Resource, review};
+use crate::admission::{
+    StorageFacts, covers, open_definition, permit_change, token, volumes::without_own_paths,
 };
 
 /// Checks a command that admission has built, just before it is submitted.

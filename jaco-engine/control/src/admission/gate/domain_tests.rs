@@ -1,20 +1,17 @@
 //! Tests who may route a new domain. Team A has the deployments `a-*`, and team B `b-*`.
 
-use jaco_api::{
+use jaco_manifest::{Diagnostic, Source};
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::{Diagnostic, Source},
     model::{PreviewSpec, Principal, Role},
 };
+use jaco_raft::testing::world::{World, name};
+use jaco_state::{command::Outcome, seal::Keyring};
 
 use super::{domains::DomainClaimant, owners::Owner};
-use crate::{
-    admission::{
-        AdmittedManifest, admit_manifest, setting,
-        tests::{deployer, world},
-    },
-    command::Outcome,
-    seal::Keyring,
-    testing::world::{World, name},
+use crate::admission::{
+    AdmittedManifest, admit_manifest, setting,
+    tests::{deployer, world},
 };
 
 const COMPOSE: &str = "services: {web: {image: nginx}}\n";

@@ -9,13 +9,11 @@ use std::{
     iter::successors,
 };
 
-use jaco_api::model::{DeploymentName, Principal, ResourceKind, ResourceName};
+use jaco_model::model::{DeploymentName, Principal, ResourceKind, ResourceName};
+use jaco_state::state::{ResourceUsers, State};
 
 use super::owners::Owner;
-use crate::{
-    admission::covers,
-    state::{ResourceUsers, State},
-};
+use crate::admission::covers;
 
 /// The name of the routes for every domain.
 pub(super) const CATCH_ALL: &str = "*";

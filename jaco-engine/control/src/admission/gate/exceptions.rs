@@ -1,14 +1,11 @@
 //! Lists what deployments use only because they already run with it, for `jaco doctor`.
 
-use jaco_api::model::{Check, Finding, Principal, Role, Timestamp};
+use jaco_model::model::{Check, Finding, Principal, Role, Timestamp};
+use jaco_state::{seal::Keyring, state::State};
 
 use super::{Owner, Owners, Use, list_uses, refusal, resources::Resource};
-use crate::{
-    admission::{
-        StorageFacts, VisibleDeployments, authenticate::holder_of, covers, open_definition,
-    },
-    seal::Keyring,
-    state::State,
+use crate::admission::{
+    StorageFacts, VisibleDeployments, authenticate::holder_of, covers, open_definition,
 };
 
 /// Returns a finding for each resource of an active revision that a valid token of its deployment

@@ -21,21 +21,21 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) use commands::review_stored;
 pub(crate) use commands::{permit_command, permit_reapply};
 pub(crate) use exceptions::list_exceptions;
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     error::ApiError,
-    manifest::Diagnostic,
     model::{
         DeploymentDefinition, DeploymentName, DeploymentPhase, NetworkName, Principal,
         ResourceKind, ServiceName,
     },
 };
+use jaco_state::state::State;
 pub(super) use owners::is_protected;
 use owners::{Owner, Owners};
 pub(super) use previews::review_preview;
 use resources::{Resource, list_resources};
 
 use super::{StorageFacts, covers, shared::refuse_taken_routes};
-use crate::state::State;
 
 /// The way in which a command puts content into effect.
 #[derive(Debug, Clone, Copy)]

@@ -2,19 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::model::{
+use jaco_model::model::{
     DeploymentDefinition, DeploymentName, FILE_VOLUME_PREFIX, Node, NodeStatus, ResourceKind,
     ResourceName, RouteDefinition, TlsMode, path_below,
 };
+use jaco_state::state::{ResourceUsers, State};
 
 use super::{
     domains::{DomainClaimant, DomainReservation},
     resources::Resource,
 };
-use crate::{
-    admission::{StorageFacts, VolumeCreator},
-    state::{ResourceUsers, State},
-};
+use crate::admission::{StorageFacts, VolumeCreator};
 
 /// The party that decides who may use a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]

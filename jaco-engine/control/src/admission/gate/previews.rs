@@ -1,10 +1,11 @@
 //! Keeps a preview away from the data and the requests of other deployments, whoever applies it.
 
-use jaco_api::{
+use jaco_manifest::{Diagnostic, PreviewRequest};
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::{Diagnostic, PreviewRequest},
     model::{DeploymentDefinition, Feature, FileKind, ResourceKind},
 };
+use jaco_state::state::State;
 
 use super::{
     list_uses,
@@ -12,10 +13,7 @@ use super::{
     refusal,
     resources::Resource,
 };
-use crate::{
-    admission::{StorageFacts, require_feature},
-    state::State,
-};
+use crate::admission::{StorageFacts, require_feature};
 
 /// Checks a preview against the cluster, and returns the warnings. Reading its manifest has already isolated it, as far as that
 /// is possible without the state.

@@ -2,20 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{DeploymentName, Feature, FileId, Principal, ResourceKind, ResourceName, ServiceName},
 };
+use jaco_state::state::State;
 
 use super::{
     Owner, Use,
     domains::{CATCH_ALL, DomainReservation},
     resources::Resource,
 };
-use crate::{
-    admission::{covers, permit::role_name},
-    state::State,
-};
+use crate::admission::{covers, permit::role_name};
 
 /// Maximum number of resources that a message lists.
 const MAX_LISTED: usize = 20;

@@ -7,16 +7,12 @@ use std::{
     fmt,
 };
 
-use jaco_api::{
-    manifest,
-    model::{
-        ContainerSpec, DeploymentDefinition, Digest, FileId, MountSource, NetworkSpec,
-        RegistryPath, ResourceKind, ResourceName, RouteDefinition, ServiceDefinition, ServiceName,
-        TlsMode, network_address,
-    },
+use jaco_model::model::{
+    ContainerSpec, DeploymentDefinition, Digest, FileId, MountSource, NetworkSpec, RegistryPath,
+    ResourceKind, ResourceName, RouteDefinition, ServiceDefinition, ServiceName, TlsMode,
+    network_address,
 };
-
-use crate::state::State;
+use jaco_state::state::State;
 
 /// Something that a manifest can name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,7 +31,7 @@ pub(super) enum Resource {
     SentFile(Digest),
     /// A secret or config of the cluster.
     File(FileId),
-    /// Access to the hosts. A lower rank is more dangerous. See [`manifest::HostRight::is_kept`].
+    /// Access to the hosts. A lower rank is more dangerous. See [`jaco_manifest::HostRight::is_kept`].
     Privilege { rank: u8, name: String, is_kept: bool },
     /// A published port.
     Port(u16),
@@ -117,7 +113,7 @@ pub(super) fn list_resources(
             TlsMode::Off => {}
         }
     }
-    for right in manifest::typed::host_rights(document, &state.settings().bind_allowlist) {
+    for right in jaco_manifest::typed::host_rights(document, &state.settings().bind_allowlist) {
         let privilege =
             Resource::Privilege { rank: right.rank(), name: right.right, is_kept: right.is_kept };
         for service in &right.services {
@@ -194,7 +190,7 @@ fn list_in_container(container: &ContainerSpec) -> Vec<Resource> {
         image, mounts,
         // The schedule has these references.
         files: _, networks: _,
-        // `manifest::host_rights` examines these.
+        // `jaco_manifest::host_rights` examines these.
         annotations: _, network_mode: _, post_start: _, pre_stop: _, resources: _, cap_add: _,
         sysctls: _, privileged: _, security_opt: _, devices: _, device_cgroup_rules: _,
         device_requests: _, pid: _, ipc: _, uts: _, userns: _, cgroup: _, cgroup_parent: _,

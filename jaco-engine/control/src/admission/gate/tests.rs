@@ -5,21 +5,19 @@ mod previews;
 mod stored;
 mod warnings;
 
-use jaco_api::{
-    error::ErrorCode,
-    manifest::{Source, typed},
-};
-
-use super::*;
-use crate::{
-    admission::{
-        AdmittedManifest, admit_manifest,
-        tests::{deployer, world},
-    },
+use jaco_manifest::{Source, typed};
+use jaco_model::error::ErrorCode;
+use jaco_raft::testing::world::{World, name};
+use jaco_state::{
     command::{Command, Outcome, RecordVolumes, SetFile},
     seal::Keyring,
     state::VolumeRecord,
-    testing::world::{World, name},
+};
+
+use super::*;
+use crate::admission::{
+    AdmittedManifest, admit_manifest,
+    tests::{deployer, world},
 };
 
 fn limited() -> Principal {

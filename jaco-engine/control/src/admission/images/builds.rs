@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::model::{Digest, NodeId, Replica, Timestamp};
-
-use crate::state::State;
+use jaco_model::model::{Digest, NodeId, Replica, Timestamp};
+use jaco_state::state::State;
 
 /// The text before the digits in the second tag of a build.
 const MARK: &str = "jaco-";
@@ -90,7 +89,7 @@ mod tests {
         let build = Digest::of(b"build");
         for tagged in ["app", "app:1.2", "registry.example:5000/app", "a/b:0123456789ab"] {
             let name = NodeBuild::name(tagged, &build).unwrap();
-            assert!(name.parse::<jaco_api::model::ImageName>().is_ok(), "{name}");
+            assert!(name.parse::<jaco_model::model::ImageName>().is_ok(), "{name}");
             assert_eq!((unpin(&name), unpin(tagged)), (tagged, tagged));
         }
         assert_eq!(NodeBuild::name(&format!("app:{}", "x".repeat(111)), &build), None);

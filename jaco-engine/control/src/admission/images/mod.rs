@@ -11,14 +11,14 @@ pub(super) mod tags;
 
 use std::collections::BTreeSet;
 
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{Digest, ImageName, Node, Principal, Role, runs_on},
 };
+use jaco_state::state::State;
 
 use super::{covers, permit_role};
-use crate::state::State;
 
 /// Checks that the caller may send an image with this name.
 ///
@@ -85,7 +85,8 @@ pub(crate) fn check_platform(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{admission::tests::deployer, testing::world::World};
+    use crate::admission::tests::deployer;
+    use jaco_raft::testing::world::World;
 
     #[test]
     fn a_limited_caller_sends_only_images_of_its_deployments() {

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::builds::has_content_tag;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Feature, Node, PullPolicy, runs_on},
 };
+use jaco_state::state::State;
 
-use crate::{admission::AdmittedManifest, state::State};
+use crate::admission::AdmittedManifest;
 
 /// Adds the platforms on which engines fall back to a listed 32-bit image.
 pub(crate) fn add_fallback_platforms(listed: &mut BTreeSet<String>) {

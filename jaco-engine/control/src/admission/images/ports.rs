@@ -6,17 +6,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     error::{ApiError, ErrorSubcode},
-    manifest::Diagnostic,
     model::{
         Difference, DifferenceSubject, NodeId, Password, PullPolicy, RouteDefinition, ServiceName,
         runs_on,
     },
 };
+use jaco_state::state::State;
 
 use super::builds::unpin;
-use crate::{admission::AdmittedManifest, state::State};
+use crate::admission::AdmittedManifest;
 
 /// The port of a route for which the compose file specifies none.
 const NO_PORT: u16 = 0;

@@ -3,18 +3,18 @@
 //! A login belongs to the whole cluster: every deployment may run the images that it can read. So only administrators
 //! who are not limited to some deployments see and change logins.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Feature, Principal, RegistryPath},
 };
-
-use crate::{
-    admission::{OUTDATED_NODES_HINT, permit_unlimited},
+use jaco_state::{
     command::{Command, DeleteFile, SetFile},
     registry_login::{LoginSecret, id_of, patterns_of},
     seal::Keyring,
     state::State,
 };
+
+use crate::admission::{OUTDATED_NODES_HINT, permit_unlimited};
 
 /// Maximum length of a name with its password. Registries do not accept much longer headers.
 const MAX_LOGIN_BYTES: usize = 16 << 10;
@@ -92,21 +92,15 @@ pub fn delete_login(
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::{
-        manifest::Source,
-        model::{AuditKind, Role},
-    };
+    use jaco_manifest::Source;
+    use jaco_model::model::{AuditKind, Role};
+    use jaco_raft::testing::world::World;
+    use jaco_state::{command::Outcome, registry_login::logins, seal};
 
     use super::*;
-    use crate::{
-        admission::{
-            VisibleDeployments,
-            tests::{apply_to, deployer, world},
-        },
-        command::Outcome,
-        registry_login::logins,
-        seal,
-        testing::world::World,
+    use crate::admission::{
+        VisibleDeployments,
+        tests::{apply_to, deployer, world},
     };
 
     fn admin() -> Principal {

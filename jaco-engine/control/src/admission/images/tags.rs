@@ -7,17 +7,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::{
-    manifest::Diagnostic,
-    model::{ContainerSpec, DeploymentDefinition, MountSource, NodeId, PullPolicy, Replica},
+use jaco_manifest::Diagnostic;
+use jaco_model::model::{
+    ContainerSpec, DeploymentDefinition, MountSource, NodeId, PullPolicy, Replica,
 };
+use jaco_state::{seal::Keyring, state::State};
 
 use super::builds::{NodeBuild, has_content_tag, unpin};
-use crate::{
-    admission::{AdmittedManifest, apply::seal_containers},
-    seal::Keyring,
-    state::State,
-};
+use crate::admission::{AdmittedManifest, apply::seal_containers};
 
 /// An image by the tag that a compose file names.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -267,16 +264,15 @@ fn has_moved(state: &State, before: &str, now: &TagMeaning, replicas: &[&Replica
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::{manifest::Source, model::Span};
+    use jaco_manifest::Source;
+    use jaco_model::model::Span;
+    use jaco_raft::testing::world::{World, name};
+    use jaco_state::command::{Command, RestartDeployment};
 
     use super::*;
-    use crate::{
-        admission::{
-            admit_manifest, describe_effects, open_definition,
-            tests::{deployer, world},
-        },
-        command::{Command, RestartDeployment},
-        testing::world::{World, name},
+    use crate::admission::{
+        admit_manifest, describe_effects, open_definition,
+        tests::{deployer, world},
     };
 
     const TAG: &str = "app:latest";

@@ -3,19 +3,18 @@
 use std::collections::BTreeMap;
 
 use globset::{GlobBuilder, GlobSet, GlobSetBuilder};
-use jaco_api::{
+use jaco_git::{ForgeApi, GitRemote, GitUrl, RemoteBranches};
+use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{Digest, Forge, units},
 };
-use jaco_git::{ForgeApi, GitRemote, GitUrl, RemoteBranches};
-use serde::{Deserialize, Serialize};
-use zeroize::Zeroizing;
-
-use crate::{
+use jaco_state::{
     command::RepoChange,
     seal::{self, Keyring},
     state::{RepoSettings, StoredRepo},
 };
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
 
 const DEFAULT_MAX_BYTES: u64 = 256 << 20;
 const MAX_LISTED_BRANCHES: usize = 5;

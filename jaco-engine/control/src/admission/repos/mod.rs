@@ -6,19 +6,19 @@ mod variables;
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{DeploymentName, Identity, Principal, RepoName, Role, repo_not_found, units},
 };
-
-pub(crate) use self::config::{RepoConfig, compile_globs, unreadable};
-use super::{VisibleDeployments, permit_change, permit_unlimited};
-use crate::{
+use jaco_state::{
     command::{CommitSource, RepoChange},
     state::{
         CommitApproval, Intervention, RefusalKind, RepoSettings, StackProgress, State, StoredRepo,
     },
 };
+
+pub(crate) use self::config::{RepoConfig, compile_globs, unreadable};
+use super::{VisibleDeployments, permit_change, permit_unlimited};
 
 /// The facts that distinguish the apply of a commit from an operator's.
 #[derive(Debug, Clone)]

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
+use jaco_git::{GitScheme, GitUrl, UrlCredentials};
+use jaco_manifest::read_env_texts;
+use jaco_model::{
     convert::parse,
     error::ApiError,
-    manifest::read_env_texts,
     model::Forge,
     pb::{self, repo_options::Texts},
 };
-use jaco_git::{GitScheme, GitUrl, UrlCredentials};
 use prost::Message as _;
 use rustls_pki_types::{CertificateDer, pem::PemObject as _};
 

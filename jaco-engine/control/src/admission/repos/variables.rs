@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
-    manifest::Diagnostic,
-    model::{DeploymentDefinition, Hazard, ServiceName, units},
-};
+use jaco_manifest::Diagnostic;
+use jaco_model::model::{DeploymentDefinition, Hazard, ServiceName, units};
 
 use super::CommitApply;
 

@@ -2,20 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::Diagnostic,
     model::{
         ContainerSpec, DeploymentName, Hazard, Health, Intent, Mount, MountSource, NodeId, Replica,
         ReplicaId, ReplicaState, ServiceDefinition, ServiceName, shares_data,
     },
 };
-
-use super::{TaskRequest, TaskSource};
-use crate::{
+use jaco_state::{
     scheduler::place_task,
     state::{State, TaskDefinition, VolumeRecord},
 };
+
+use super::{TaskRequest, TaskSource};
 
 /// Gives a task the anonymous volumes of its service's first replica, or those that the next replica will get. A database
 /// may have no other volume.

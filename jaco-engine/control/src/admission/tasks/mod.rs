@@ -7,14 +7,19 @@ mod data;
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
+use jaco_manifest::{Diagnostic, UNBUILT_IMAGE};
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::{Diagnostic, UNBUILT_IMAGE},
     model::{
         ContainerSpec, DeploymentDefinition, DeploymentName, ExecCommand, Feature, Healthcheck,
         Logging, Mode, NetworkName, NetworkSpec, Placement, Principal, RestartCondition,
         RestartPolicy, ServiceDefinition, ServiceName,
     },
+};
+use jaco_state::{
+    command::CreateTask,
+    seal::{self, Keyring},
+    state::{State, StoredService, TaskDefinition, VolumeRecord},
 };
 
 use super::volumes::databases::starts_database;
@@ -22,11 +27,6 @@ use super::{
     AdmittedManifest, OUTDATED_NODES_HINT,
     gate::{Effect, review_stored},
     open_definition, permit_change,
-};
-use crate::{
-    command::CreateTask,
-    seal::{self, Keyring},
-    state::{State, StoredService, TaskDefinition, VolumeRecord},
 };
 
 /// A caller's request for a task.

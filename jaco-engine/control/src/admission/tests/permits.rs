@@ -2,24 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
+use jaco_model::{
     error::ErrorCode,
     model::{ClusterId, CopyRole, NodeId, VolumeCopy, VolumeRef},
     pb,
 };
-use jaco_state::updates::UpdateSelection;
-
-use super::*;
-use crate::{
-    admission::{
-        Peer, VisibleDeployments, list_trash, member, permit_login, permit_purge, permit_volumes,
-        purge_volume, repos::permit_settings, updates::permit_update,
-    },
+use jaco_raft::{pki::PeerIdentity, testing::world::stateful};
+use jaco_state::{
     command::{Command, Outcome, RecordVolumes, ReportStore},
-    pki::PeerIdentity,
     registry_login::LoginSecret,
     state::{RepoSettings, VolumeRecord},
-    testing::world::stateful,
+    updates::UpdateSelection,
+};
+
+use super::*;
+use crate::admission::{
+    Peer, VisibleDeployments, list_trash, member, permit_login, permit_purge, permit_volumes,
+    purge_volume, repos::permit_settings, updates::permit_update,
 };
 
 fn limited(role: Role) -> Principal {

@@ -1,18 +1,14 @@
 //! Connects applies with updates: they take safety points, and skip the builds that have failed.
 
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     error::ApiError,
-    manifest::Diagnostic,
     model::{Feature, ServiceDefinition, ServiceName, UpdatePolicy, shorten_digest, units},
 };
+use jaco_state::{command::SafetyRequest, seal::Keyring, state::State};
 
 use super::require_updates;
-use crate::{
-    admission::{AdmittedManifest, TagMeaning, TagMeanings, deploy::open_container},
-    command::SafetyRequest,
-    seal::Keyring,
-    state::State,
-};
+use crate::admission::{AdmittedManifest, TagMeaning, TagMeanings, deploy::open_container};
 
 impl AdmittedManifest {
     /// Leaves tags at their current builds if updates to their new builds were rolled back.

@@ -2,21 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     error::{ApiError, ErrorSubcode},
-    manifest::Diagnostic,
     model::{
         DeploymentName, NodeName, SafetyPoint, TransferKind, VolumeRef, VolumeTransfer, units,
     },
 };
-
-use super::require_updates;
-use crate::{
-    admission::{TransferPlanner, deploy::check_changeable, permit_volumes},
+use jaco_state::{
     command::{Command, ImageChange},
     state::{SafetyPointPart, State, StorageCondition},
     summary::updates::describe_safety_point,
 };
+
+use super::require_updates;
+use crate::admission::{TransferPlanner, deploy::check_changeable, permit_volumes};
 
 /// A rollback with data that the nodes have not checked yet.
 pub(crate) struct DataRollbackPlan {

@@ -6,15 +6,21 @@ mod tags;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::Diagnostic,
     model::{
         DeploymentName, DeploymentState, Feature, Hazard, Principal, RegistryBuild, ServiceName,
         units,
     },
 };
-use jaco_state::updates::UpdateSelection;
+use jaco_state::{
+    command::{Command, ImageChange, UpdatedService},
+    seal::{self, Keyring},
+    state::{State, was_rolled_back},
+    summary,
+    updates::UpdateSelection,
+};
 
 pub(crate) use self::{
     data_rollback::{DataRollbackPlan, plan_data_rollback},
@@ -24,12 +30,6 @@ use super::{
     deploy::{check_changeable, find_service, missing_deployment, open_container},
     images::platforms::add_fallback_platforms,
     require_feature, unpin,
-};
-use crate::{
-    command::{Command, ImageChange, UpdatedService},
-    seal::{self, Keyring},
-    state::{State, was_rolled_back},
-    summary,
 };
 
 /// Refuses a cluster that has members without updates.

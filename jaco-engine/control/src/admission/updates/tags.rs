@@ -2,18 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::{
         ContainerSpec, DeploymentName, PullPolicy, RegistryBuild, RevisionOrigin, ServiceName,
     },
 };
-
-use crate::{
-    admission::deploy::{missing_deployment, open_container},
+use jaco_state::{
     seal::Keyring,
     state::{ImageFinding, State, StoredService, TagVerdict, was_rolled_back},
 };
+
+use crate::admission::deploy::{missing_deployment, open_container};
 
 const WATCHTOWER_PREFIX: &str = "com.centurylinklabs.watchtower.";
 

@@ -1,11 +1,10 @@
 //! Describes the data that the containers of a manifest can reach, so that two manifests can be compared.
 
-use jaco_api::model::{
+use jaco_model::model::{
     DeploymentDefinition, Mount, MountSource, NodeName, ServiceName, binds_host_directory,
     image_repository, is_system_path, network_address, path_below, volume_location,
 };
-
-use crate::state::{State, is_host_path};
+use jaco_state::state::{State, is_host_path};
 
 /// The store that contains the data of a mount.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,13 +2,13 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorSubcode},
     model::{Lineage, Timestamp, VolumeBackup},
 };
+use jaco_state::state::State;
 
 use super::transfers::refuse;
-use crate::state::State;
 
 /// The time for which a new volume with an old name may still be an accident.
 const NAMESAKE_GRACE: Duration = Duration::from_hours(30 * 24);

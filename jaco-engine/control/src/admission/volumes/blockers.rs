@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::model::{
+use jaco_model::model::{
     ContainerSpec, CopyPolicy, DeploymentDefinition, Mode, Placement, ServiceDefinition,
     ServiceName, image_repository,
 };
-
-use super::StorageChoice;
-use crate::{
-    admission::drill::is_anonymous,
+use jaco_state::{
     scheduler::filter::{PlacementRequirements, find_expulsion},
     state::unbind_from_paths,
 };
+
+use super::StorageChoice;
+use crate::admission::drill::is_anonymous;
 
 /// The volumes that well-known images declare. Before the first start, no node may have the image.
 const IMAGE_VOLUMES: [(&str, &str); 8] = [

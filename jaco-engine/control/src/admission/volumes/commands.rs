@@ -1,17 +1,17 @@
 //! Authorizes and validates changes of single volumes.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{DeploymentName, Feature, Node, NodeId, Principal, VolumeName, key_of_directory},
 };
-
-use crate::{
-    admission::{Inventories, NodeInventory, OUTDATED_NODES_HINT, permit_change},
+use jaco_state::{
     command::{
         AdoptVolumes, Command, ForgetVolume, NoteVolumes, VolumeRemoval, can_remove_left_volumes,
     },
     state::{State, StorageCondition, VolumeRecord, is_host_path},
 };
+
+use crate::admission::{Inventories, NodeInventory, OUTDATED_NODES_HINT, permit_change};
 
 /// Removes a volume from every node that has it. Returns a command for each of these nodes. `apply`
 /// checks if the volume is used.

@@ -5,20 +5,18 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
-    manifest::Diagnostic,
-    model::{
-        Borrowed, ContainerSpec, DeploymentDefinition, Hazard, Mode, ServiceName, UpdateOrder,
-        image_repository, path_below,
-    },
+use jaco_manifest::Diagnostic;
+use jaco_model::model::{
+    Borrowed, ContainerSpec, DeploymentDefinition, Hazard, Mode, ServiceName, UpdateOrder,
+    image_repository, path_below,
 };
+use jaco_state::state::{State, host_path_name};
 
 use super::{
     Inventories,
     access::{DataAccess, DataRoot, list_accesses, paths_overlap},
     list_names,
 };
-use crate::state::{State, host_path_name};
 
 /// The last parts of the names of images whose servers need their files for themselves.
 const IMAGES: &[&str] = &[

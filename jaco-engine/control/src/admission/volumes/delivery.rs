@@ -3,20 +3,22 @@
 
 use std::{collections::BTreeMap, io::Read as _};
 
-use jaco_api::{
+use jaco_manifest::{
+    BoundMount, BoundSource, BoundVolume, PathMount, PathProposal, delivery_reference,
+};
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::{BoundMount, BoundSource, BoundVolume, PathMount, PathProposal, delivery_reference},
     model::{
         Digest, FILE_VOLUME_PREFIX, Mount, NodeName, ServiceName, file_volume_name, path_below,
         unnamed_file_path,
     },
 };
+use jaco_state::state::VolumeRecord;
 
 use super::{
     StorageChoice, list_names,
     stores::{PathStore, StoreLocation},
 };
-use crate::state::VolumeRecord;
 
 /// The entries of a sent directory, each with a digest of its content. Owners are left out, because
 /// they differ between machines.

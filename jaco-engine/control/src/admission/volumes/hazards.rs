@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use jaco_api::{
-    manifest::deployment_name,
-    model::{
-        DeploymentDefinition, DeploymentName, DeploymentPhase, Hazard, Intent, MountSource,
-        NodeName, ServiceName,
-    },
+use jaco_manifest::deployment_name;
+use jaco_model::model::{
+    DeploymentDefinition, DeploymentName, DeploymentPhase, Hazard, Intent, MountSource, NodeName,
+    ServiceName,
 };
+use jaco_state::state::{StoredService, host_path_name};
 
 use super::{
     ForeignContainer, StorageChoice,
@@ -17,10 +16,7 @@ use super::{
     list_names,
     named::original_name,
 };
-use crate::{
-    admission::{open_definition, volumes::writers::warn_about_more_writers},
-    state::{StoredService, host_path_name},
-};
+use crate::admission::{open_definition, volumes::writers::warn_about_more_writers};
 
 /// Returns whether either access is to an absolute path, which belongs to the host and may be on
 /// two different nodes.

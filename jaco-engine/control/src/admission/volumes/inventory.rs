@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::model::{DeploymentName, NodeId};
+use jaco_model::model::{DeploymentName, NodeId};
 use serde::{Deserialize, Serialize};
 
 /// The facts about volumes that a node is asked for, in addition to the list of its volumes.

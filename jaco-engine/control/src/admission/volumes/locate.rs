@@ -3,19 +3,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         CopyRole, DeploymentDefinition, FILE_VOLUME_PREFIX, MountSource, NodeId, NodeName,
         ServiceDefinition, ServiceName, network_address,
     },
 };
-
-use super::{FoundVolume, StorageChoice, VolumeCreator, list_names};
-use crate::{
+use jaco_state::{
     scheduler::filter::{PlacementRequirements, find_expulsion},
     state::{VolumeRecord, is_host_path, key_in_revision},
 };
+
+use super::{FoundVolume, StorageChoice, VolumeCreator, list_names};
 
 /// A volume of the manifest.
 struct WantedVolume<'d> {

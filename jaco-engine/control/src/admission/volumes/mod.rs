@@ -33,19 +33,19 @@ pub(super) use access::{without_kept_paths, without_own_paths};
 pub(crate) use delivery::{Listing, list_archive};
 pub(crate) use inventory::Inventories;
 pub use inventory::{ForeignContainer, FoundVolume, NodeInventory, VolumeCreator, VolumeQuery};
-use jaco_api::{
+use jaco_manifest::{Diagnostic, StorageBindings, StorageRequest};
+use jaco_model::{
     error::ApiError,
-    manifest::{Diagnostic, StorageBindings, StorageRequest},
     model::{
         DeploymentDefinition, DeploymentName, Digest, Feature, Hazard, Mount, NodeId, ServiceName,
     },
 };
-
-use super::open_definition;
-use crate::{
+use jaco_state::{
     seal::Keyring,
     state::{State, VolumeRecord},
 };
+
+use super::open_definition;
 
 /// The facts about an apply that neither the manifest nor the state has.
 #[derive(Debug, Default)]

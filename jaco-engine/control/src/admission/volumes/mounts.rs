@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
+use jaco_manifest::{BoundMount, BoundSource, PathMount, PathProposal};
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::{BoundMount, BoundSource, PathMount, PathProposal},
     model::{VolumeSpec, key_of_directory, path_below},
 };
 

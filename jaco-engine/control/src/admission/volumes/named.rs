@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
+use jaco_manifest::{BoundVolume, DeclaredVolume, StorageRequest, deployment_name};
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::{BoundVolume, DeclaredVolume, StorageRequest, deployment_name},
     model::{
         COPIES_VOLUME_PREFIX, Digest, FILE_VOLUME_PREFIX, Hazard, PATH_VOLUME_PREFIX, VolumeName,
         VolumeSpec, binds_host_directory, is_in_memory, network_address,

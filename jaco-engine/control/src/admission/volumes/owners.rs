@@ -1,8 +1,7 @@
 //! Keeps the data of a deleted deployment from whoever gets its name next.
 
-use jaco_api::model::{DeploymentName, Lineage, Principal, Timestamp, VolumeBackup, VolumeCopy};
-
-use crate::state::State;
+use jaco_model::model::{DeploymentName, Lineage, Principal, Timestamp, VolumeBackup, VolumeCopy};
+use jaco_state::state::State;
 
 /// Returns whether a caller who may change a deployment may also read data that it had at a time.
 fn may_read(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use jaco_api::model::{
+use jaco_model::model::{
     BackupRetention, CopyPolicy, DeploymentDefinition, Hazard, VolumeRef, is_in_memory,
 };
 

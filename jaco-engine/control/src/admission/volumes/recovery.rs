@@ -1,15 +1,15 @@
 //! Authorizes and plans backups, and promotions of standing copies.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorSubcode},
     model::{CopyRole, Feature, NodeCondition, Timestamp, VolumeCopy, VolumeRef, VolumeTransfer},
 };
-
-use super::transfers::{NodeOption, TransferPlanner, find_copied, permit_volumes, refuse};
-use crate::{
+use jaco_state::{
     scheduler::{backups, failover::plan_failover},
     state::{StorageCondition, VolumeRecord},
 };
+
+use super::transfers::{NodeOption, TransferPlanner, find_copied, permit_volumes, refuse};
 
 impl<'a> TransferPlanner<'a> {
     pub(crate) fn plan_backup(&self, id: &str, now: Timestamp) -> Result<VolumeTransfer, ApiError> {

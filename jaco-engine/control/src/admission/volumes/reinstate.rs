@@ -1,19 +1,19 @@
 //! Plans the restores that turn a copy or the trash into volumes. They happen on the node of that
 //! data, and only rename directories.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{NodeName, TransferKind, VolumeCopy, VolumeRef, VolumeTransfer},
+};
+use jaco_state::{
+    scheduler::transfers::{refuse_new_target, refuse_target},
+    state::{DataGroup, VolumeRecord},
 };
 
 use super::{
     commands::require_lineages,
     transfers::{TransferPlanner, find_copied, permit_volumes, refuse},
     trash::list_trash,
-};
-use crate::{
-    scheduler::transfers::{refuse_new_target, refuse_target},
-    state::{DataGroup, VolumeRecord},
 };
 
 impl<'a> TransferPlanner<'a> {

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
         CopyConsistency, Node, NodeId, NodeName, TransferKind, VolumeBackup, VolumeRef,
         VolumeTransfer,
     },
 };
-
-use super::transfers::{NodeOption, TransferPlanner, permit_volumes, refuse};
-use crate::{
+use jaco_state::{
     scheduler::transfers::{rank_targets, refuse_target},
     state::{DataGroup, VolumeRecord},
 };
+
+use super::transfers::{NodeOption, TransferPlanner, permit_volumes, refuse};
 
 /// The volumes that one restore replaces together, and their new data.
 #[derive(Debug, Clone, Default)]

@@ -2,20 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::{
-    manifest::{PathMount, PathProposal, StorageRequest},
-    model::{
-        DeploymentDefinition, DeploymentName, DeploymentPhase, FILE_VOLUME_PREFIX, MountSource,
-        NodeName, VolumeName, VolumeSpec, directory_of_key, key_of_directory, match_path_suffix,
-        path_below, unnamed_file_path,
-    },
+use jaco_manifest::{PathMount, PathProposal, StorageRequest};
+use jaco_model::model::{
+    DeploymentDefinition, DeploymentName, DeploymentPhase, FILE_VOLUME_PREFIX, MountSource,
+    NodeName, VolumeName, VolumeSpec, directory_of_key, key_of_directory, match_path_suffix,
+    path_below, unnamed_file_path,
 };
+use jaco_state::state::{host_path_name, is_host_path};
 
 use super::{
     StorageChoice,
     access::{join_path, pinned_host_paths},
 };
-use crate::state::{host_path_name, is_host_path};
 
 /// The storage of a relative path and of everything below it.
 #[derive(Debug, Clone, PartialEq, Eq)]

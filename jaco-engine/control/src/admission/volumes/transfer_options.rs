@@ -1,6 +1,6 @@
 //! Refuses the options of a request that its kind of transfer would ignore. Pure.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::TransferKind,
     pb,

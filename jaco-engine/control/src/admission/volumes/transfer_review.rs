@@ -1,11 +1,8 @@
 //! Finds the hazards of a planned transfer, and what only needs a warning. Pure.
 
-use jaco_api::{
-    manifest::Diagnostic,
-    model::{CopyRole, Hazard, TransferKind, VolumeRef, VolumeTransfer},
-};
-
-use crate::state::{InstantGroup, State, StorageCondition};
+use jaco_manifest::Diagnostic;
+use jaco_model::model::{CopyRole, Hazard, TransferKind, VolumeRef, VolumeTransfer};
+use jaco_state::state::{InstantGroup, State, StorageCondition};
 
 /// Returns the warnings and hazards of a plan.
 pub(crate) fn review_transfer(state: &State, transfer: &VolumeTransfer) -> Vec<Diagnostic> {

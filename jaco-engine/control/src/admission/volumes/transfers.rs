@@ -1,6 +1,6 @@
 //! Authorizes and plans transfers of volumes. Permissions follow the owners of the volumes.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
         CopyConsistency, CopyRole, DeletionCause, DeploymentName, Feature, Node, NodeName,
@@ -8,17 +8,17 @@ use jaco_api::{
         VolumeTransfer, key_of_directory, shares_data,
     },
 };
+use jaco_state::{
+    command::{Command, RemoveCopy},
+    scheduler::transfers::{rank_targets, refuse_new_target},
+    state::{DataGroup, State, VolumeRecord, is_host_path},
+};
 
 use super::{
     commands::{find_changeable, find_planned, outdated, require_lineages},
     owners::may_read_copy,
 };
-use crate::{
-    admission::{permit_change, permit_unlimited},
-    command::{Command, RemoveCopy},
-    scheduler::transfers::{rank_targets, refuse_new_target},
-    state::{DataGroup, State, VolumeRecord, is_host_path},
-};
+use crate::admission::{permit_change, permit_unlimited};
 
 pub(super) fn refuse(subcode: ErrorSubcode, message: String, hint: impl ToString) -> ApiError {
     ApiError::from_subcode(subcode, message).with("hint", hint.to_string())

@@ -1,16 +1,13 @@
 //! Authorizes the deletion of data without the trash.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{CopyRole, DeploymentName, Node, Principal, Role, VolumeCopy, VolumeRef},
 };
+use jaco_state::{command::PurgeVolumes, state::State};
 
 use super::{commands::find_changeable, owners::may_read_copy};
-use crate::{
-    admission::{VisibleDeployments, permit_change, permit_role},
-    command::PurgeVolumes,
-    state::State,
-};
+use crate::admission::{VisibleDeployments, permit_change, permit_role};
 
 /// Lists the trash that a caller may see, the oldest first.
 pub(crate) fn list_trash<'a>(state: &'a State, who: &Principal) -> Vec<&'a VolumeCopy> {

@@ -1,11 +1,8 @@
 //! Warns about changes of services that write data.
 
-use jaco_api::{
-    manifest::Diagnostic,
-    model::{DeploymentName, ServiceDefinition, ServiceName},
-};
-
-use crate::{
+use jaco_manifest::Diagnostic;
+use jaco_model::model::{DeploymentName, ServiceDefinition, ServiceName};
+use jaco_state::{
     command::Command,
     state::{State, StoredService},
 };

@@ -11,16 +11,16 @@ use std::{
     },
 };
 
-use jaco_api::{model::Sealed, sync::LockExt as _};
 use jaco_ingress::acme::{AcmeClient, phase::IssuanceFailure};
-use zeroize::Zeroizing;
-
-use super::{IssuerContext, local};
-use crate::{
+use jaco_model::{model::Sealed, sync::LockExt as _};
+use jaco_state::{
     command::{Command, KeepAccount},
     seal,
     state::State,
 };
+use zeroize::Zeroizing;
+
+use super::{IssuerContext, local};
 
 /// Allows one change of the account at each CA at a time. Clones share the same locks.
 #[derive(Debug, Clone, Default)]

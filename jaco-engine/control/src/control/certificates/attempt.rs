@@ -5,13 +5,6 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{
-    model::{
-        CertificateSource, CertificateValidity, ChallengeKind, Domain, IssuanceAttempt,
-        IssuanceProgress, StoredCertificate,
-    },
-    sync::LockExt as _,
-};
 use jaco_ingress::{
     Certificate,
     acme::{
@@ -22,16 +15,23 @@ use jaco_ingress::{
         },
     },
 };
+use jaco_model::{
+    model::{
+        CertificateSource, CertificateValidity, ChallengeKind, Domain, IssuanceAttempt,
+        IssuanceProgress, StoredCertificate,
+    },
+    sync::LockExt as _,
+};
+use jaco_state::{
+    command::AdvanceIssuance,
+    state::{Issuance, State},
+};
 
 use super::{
     IssuerContext,
     certificate::{is_from_other_ca, name_directory, seal_certificate},
     local,
     recorder::Recorder,
-};
-use crate::{
-    command::AdvanceIssuance,
-    state::{Issuance, State},
 };
 
 /// Delay before the result of an attempt is written again after a failure.
@@ -213,7 +213,7 @@ impl super::Issuer {
         &self,
         domain: &Domain,
         certificate: &Certificate,
-        now: jaco_api::model::Timestamp,
+        now: jaco_model::model::Timestamp,
     ) -> Option<StoredCertificate> {
         let made =
             seal_certificate(domain, certificate, CertificateSource::Acme, &self.keyring, now);

@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
-use jaco_api::model::{CertificateSource, Digest, Domain, StoredCertificate, Timestamp};
 use jaco_ingress::{
     Certificate,
     acme::phase::LETS_ENCRYPT_STAGING,
     tls::{CertificateProblem, check_certificate},
 };
+use jaco_model::model::{CertificateSource, Digest, Domain, StoredCertificate, Timestamp};
+use jaco_state::seal::{self, Keyring};
 use rustls_pki_types::{CertificateDer, pem::PemObject as _};
 use zeroize::Zeroizing;
-
-use crate::seal::{self, Keyring};
 
 /// Begins the line that names the ACME directory from which a certificate comes.
 const DIRECTORY_PREFIX: &str = "ACME directory: ";

@@ -14,16 +14,22 @@ pub(super) mod testing;
 
 use std::{fmt, sync::Arc};
 
-use jaco_api::{
-    error::{ApiError, ErrorCode},
-    model::{ChallengeKind, Domain, NodeCondition, NodeId, Timestamp},
-};
 use jaco_ingress::{
     CertStore, Certificate, DnsProvider,
     acme::{
         AcmeClient, AcmeError, ExternalAccount, Limits,
         phase::{IssuanceFailure, IssuanceFailureKind, IssuanceSettings, LETS_ENCRYPT},
     },
+};
+use jaco_model::{
+    error::{ApiError, ErrorCode},
+    model::{ChallengeKind, Domain, NodeCondition, NodeId, Timestamp},
+};
+use jaco_raft::{clock::Clock, watch::StateWatch};
+use jaco_state::{
+    command::{AdvanceIssuance, Command},
+    seal::Keyring,
+    state::{Issuance, State},
 };
 
 pub(super) use account::AccountLocks;
@@ -32,13 +38,6 @@ pub use jaco_ingress::Certificate as PemCertificate;
 pub(super) use task::Certs;
 
 use super::{Propose, Sessions, sessions::LEASE};
-use crate::{
-    clock::Clock,
-    command::{AdvanceIssuance, Command},
-    seal::Keyring,
-    state::{Issuance, State},
-    watch::StateWatch,
-};
 
 /// The options for obtaining certificates while this node leads.
 #[derive(Clone)]

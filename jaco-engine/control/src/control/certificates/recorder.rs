@@ -3,20 +3,20 @@
 use std::{sync::Mutex, time::Duration};
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_ingress::acme::{Cause, PlacedOrder, Publisher, challenge::CHALLENGE_LIFE};
+use jaco_model::{
     model::{AcmeOrder, Challenge, Domain},
     sync::LockExt as _,
 };
-use jaco_ingress::acme::{Cause, PlacedOrder, Publisher, challenge::CHALLENGE_LIFE};
-use prost::Message as _;
-use zeroize::Zeroizing;
-
-use super::IssuerContext;
-use crate::{
+use jaco_state::{
     command::{AdvanceIssuance, Command, PublishChallenge, WithdrawChallenge},
     seal,
     state::{Issuance, Published, row::Row as _},
 };
+use prost::Message as _;
+use zeroize::Zeroizing;
+
+use super::IssuerContext;
 
 /// Interval between checks whether the nodes serve a challenge.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -43,8 +43,8 @@ impl Recorder<'_> {
 
     /// Opens the order of a row, so that it can be continued. Returns `None` when its key cannot be read.
     pub(super) fn open_order(&self, order: &AcmeOrder) -> Option<PlacedOrder> {
-        let sealed = jaco_api::pb::SealedValue::decode(order.sealed_key.as_slice()).ok()?;
-        let sealed = jaco_api::model::Sealed::read(sealed).ok()?;
+        let sealed = jaco_model::pb::SealedValue::decode(order.sealed_key.as_slice()).ok()?;
+        let sealed = jaco_model::model::Sealed::read(sealed).ok()?;
         let plain = self.context.issuer.keyring.open(seal::CERTIFICATE, &sealed).ok()?;
         let key = Zeroizing::new(std::str::from_utf8(&plain).ok()?.to_owned());
         Some(PlacedOrder { url: order.url.clone(), key })

@@ -11,15 +11,19 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_ingress::acme::phase::{
+    IssuanceAction, IssuanceFacts, IssuanceStep, start_over, step_with_extra_time,
+};
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         CertificateValidity, Digest, Domain, IssuancePhase, IssuanceProgress, RenewalWindow,
         Timestamp,
     },
 };
-use jaco_ingress::acme::phase::{
-    IssuanceAction, IssuanceFacts, IssuanceStep, start_over, step_with_extra_time,
+use jaco_state::{
+    command::{AdvanceIssuance, Command, DeleteCertificate},
+    state::{Issuance, State},
 };
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -28,11 +32,7 @@ use super::{
     attempt::{run_attempt, validity},
     certificate::is_from_other_ca,
 };
-use crate::{
-    command::{AdvanceIssuance, Command, DeleteCertificate},
-    control::driver::Task,
-    state::{Issuance, State},
-};
+use crate::control::driver::Task;
 
 /// Maximum number of domains whose certificates are obtained at a time; the others wait.
 const MAX_ATTEMPTS: usize = 16;

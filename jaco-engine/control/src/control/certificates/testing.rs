@@ -2,22 +2,19 @@
 
 use std::sync::Arc;
 
-use jaco_api::{
-    error::ApiError,
-    model::{Domain, Timestamp},
-};
 use jaco_ingress::{
     Certificate,
     acme::{AcmeClient, AcmeError, phase::IssuanceFailure},
 };
+use jaco_model::{
+    error::ApiError,
+    model::{Domain, Timestamp},
+};
+use jaco_raft::{clock::Clock, watch::StateWatch};
 use zeroize::Zeroizing;
 
 use super::{AccountLocks, Certs, Issuer, IssuerContext, attempt::run_attempt, certificate};
-use crate::{
-    clock::Clock,
-    control::{Propose, Sessions, driver::Task as _},
-    watch::StateWatch,
-};
+use crate::control::{Propose, Sessions, driver::Task as _};
 
 /// The issuer during one term.
 pub struct TermIssuer {

@@ -3,16 +3,16 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::{AuditKind, NodeName, Timestamp},
 };
-
-use super::super::{driver::Task, propose::Propose};
-use crate::{
+use jaco_state::{
     command::{Command, RecordAudit},
     state::State,
 };
+
+use super::super::{driver::Task, propose::Propose};
 
 /// Records once per term which node leads.
 pub(in crate::control) struct Announce {

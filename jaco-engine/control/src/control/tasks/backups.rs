@@ -6,21 +6,16 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::{BackupSettings, FileId, FileKind, NamedFile, Timestamp},
 };
+use jaco_raft::{clock::Clock, retry::Backoff, watch::StateWatch};
+use jaco_state::{command::Command, state::State};
 use tokio::time::{Instant, timeout_at};
 
 use super::super::{driver::Task, group::TakeBackup, propose::Propose};
-use crate::{
-    backup::schedule::{self, ScheduleProgress},
-    clock::Clock,
-    command::Command,
-    retry::Backoff,
-    state::State,
-    watch::StateWatch,
-};
+use crate::backup::schedule::{self, ScheduleProgress};
 
 /// Name of the task.
 pub(in crate::control) const BACKUPS: &str = "backups";
@@ -127,18 +122,18 @@ impl Task for ScheduledBackups {
 mod tests {
     use std::sync::Mutex;
 
-    use jaco_api::{
+    use jaco_model::{
         error::ErrorCode,
         model::{AuditKind, Span},
         pb,
     };
-
-    use super::*;
-    use crate::{
-        command::{Outcome, SetSetting},
+    use jaco_raft::{
         testing::{ManualClock, world::World},
         watch::{StatePublisher, channel},
     };
+    use jaco_state::command::{Outcome, SetSetting};
+
+    use super::*;
 
     const MINUTE: u64 = 60_000;
 

@@ -7,18 +7,18 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{DeploymentName, Timestamp},
 };
-
-use super::super::{driver::Task, propose::Propose};
-use crate::{
-    clock::Clock,
+use jaco_raft::clock::Clock;
+use jaco_state::{
     command::{Command, StartScheduledRun},
     scheduler::cron::due,
     state::State,
 };
+
+use super::super::{driver::Task, propose::Propose};
 
 /// Maximum number of proposals at a time.
 const MAX_PROPOSALS: usize = 64;

@@ -5,15 +5,15 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use jaco_api::{error::ApiError, model::Timestamp};
-
-use super::super::{driver::Task, group::TakeBackup, propose::Propose};
-use crate::{
-    clock::Clock,
+use jaco_model::{error::ApiError, model::Timestamp};
+use jaco_raft::clock::Clock;
+use jaco_state::{
     command::UpdateMode,
     scheduler::drills::{find_next_drill, find_open_drill},
     state::State,
 };
+
+use super::super::{driver::Task, group::TakeBackup, propose::Propose};
 
 /// The longest wait for a scheduled drill, so that a change of the clock is noticed.
 const POLL_INTERVAL: Duration = Duration::from_mins(5);

@@ -6,15 +6,15 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::{NodeId, Timestamp},
 };
-use jaco_state::edge::holder::choose_holder;
+use jaco_raft::clock::Clock;
+use jaco_state::{command::UpdateEdge, edge::holder::choose_holder, state::State};
 use tokio::time::Instant;
 
 use super::super::{ControlOptions, Group, Propose, Sessions, driver::Task};
-use crate::{clock::Clock, command::UpdateEdge, state::State};
 
 /// The time without contact after which a node loses the address. If its daemon is dead, its kernel
 /// has dropped the address by then.

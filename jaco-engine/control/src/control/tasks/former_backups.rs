@@ -3,18 +3,18 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_model::{
     delay::backoff,
     error::ApiError,
     model::{BackupTarget, Feature, NodeId, Timestamp},
 };
-
-use super::super::{driver::Task, group::TakeBackup, propose::Propose};
-use crate::{
-    clock::Clock,
+use jaco_raft::clock::Clock;
+use jaco_state::{
     command::{Command, RecordFormerBackups},
     state::State,
 };
+
+use super::super::{driver::Task, group::TakeBackup, propose::Propose};
 
 const FIRST_SEARCH_DELAY: Duration = Duration::from_secs(5);
 /// The longest time between two searches. Providers charge for requests.

@@ -7,22 +7,22 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::{Node, NodeId, Timestamp},
     pb,
 };
+use jaco_raft::{
+    clock::Clock,
+    raft::{Member, Peer},
+};
+use jaco_state::state::State;
 use tokio::time::Instant;
 
 use super::super::{
     driver::Task,
     former_hosts::{CALL_INTERVAL, FormerHosts},
     group::Group,
-};
-use crate::{
-    clock::Clock,
-    raft::{Member, Peer},
-    state::State,
 };
 
 /// Calls the former members.
@@ -92,16 +92,16 @@ impl Task for FormerMembers {
 mod tests {
     use std::sync::Mutex;
 
-    use jaco_api::model::{Availability, NodeName};
-
-    use super::*;
-    use crate::{
+    use jaco_model::model::{Availability, NodeName};
+    use jaco_raft::{
         raft::{RaftStatus, voters::Change},
         testing::{
             ManualClock,
             world::{World, name},
         },
     };
+
+    use super::*;
 
     /// A group in which only these hosts answer. Records the calls.
     #[derive(Default)]

@@ -13,9 +13,14 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::{NodeCondition, NodeId, Timestamp},
+};
+use jaco_raft::clock::Clock;
+use jaco_state::{
+    command::{Command, UpdateNode},
+    state::State,
 };
 use tokio::time::Instant;
 
@@ -23,11 +28,6 @@ use super::super::{
     driver::Task,
     propose::Propose,
     sessions::{LEASE, RESTART_TIME, Sessions},
-};
-use crate::{
-    clock::Clock,
-    command::{Command, UpdateNode},
-    state::State,
 };
 
 /// Maximum duration of an election.
@@ -140,10 +140,8 @@ impl Task for Liveness {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        command::Outcome,
-        testing::{ManualClock, world::World},
-    };
+    use jaco_raft::testing::{ManualClock, world::World};
+    use jaco_state::command::Outcome;
 
     const ME: NodeId = NodeId(9);
 
@@ -185,7 +183,7 @@ mod tests {
         let long_ago = task(Some((1, heard - seconds(30))), &[1]);
         assert_eq!(long_ago.left(NodeId(1), began), seconds(4), "another node has led since");
         // A heartbeat counts for every node alike.
-        leads.sessions.heard(NodeId(1), jaco_api::pb::NodeLoad::default());
+        leads.sessions.heard(NodeId(1), jaco_model::pb::NodeLoad::default());
         assert_eq!(leads.left(NodeId(1), began), LEASE);
     }
 
@@ -200,7 +198,7 @@ mod tests {
         tokio::time::advance(seconds(59)).await;
         assert_eq!(task.left(NodeId(1), Instant::now()), seconds(1));
         // It is back.
-        task.sessions.heard(NodeId(1), jaco_api::pb::NodeLoad::default());
+        task.sessions.heard(NodeId(1), jaco_model::pb::NodeLoad::default());
         task.sessions.set_restarting(NodeId(1), next, false);
         assert_eq!(task.left(NodeId(1), Instant::now()), LEASE);
     }
@@ -212,7 +210,7 @@ mod tests {
         tokio::time::advance(seconds(60)).await;
         assert!(task.explain_silence(NodeId(1)).contains("has not restarted"));
         // It came back while another node led. Now this one leads, and the node fails.
-        task.sessions.heard(NodeId(1), jaco_api::pb::NodeLoad::default());
+        task.sessions.heard(NodeId(1), jaco_model::pb::NodeLoad::default());
         tokio::time::advance(LEASE).await;
         assert!(task.explain_silence(NodeId(1)).contains("no heartbeat"));
     }

@@ -5,10 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::model::{NodeCondition, NodeId, Timestamp};
+use jaco_model::model::{NodeCondition, NodeId, Timestamp};
+use jaco_state::state::State;
 use tokio::time::Instant;
-
-use crate::state::State;
 
 /// The lost nodes, each with its condition and the time since when it has it.
 #[derive(Debug, Default)]
@@ -37,7 +36,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::testing::world::World;
+    use jaco_raft::testing::world::World;
 
     #[tokio::test(start_paused = true)]
     async fn a_wait_begins_when_this_leader_first_sees_the_condition() {

@@ -1,6 +1,6 @@
 //! Keeps the members of the raft group equal to the nodes of the cluster, one change at a time.
 //!
-//! [`voters`](crate::raft::voters) decides the next change. This task measures how long nodes have been reachable, and
+//! [`voters`](jaco_raft::raft::voters) decides the next change. This task measures how long nodes have been reachable, and
 //! makes the change.
 
 use std::{
@@ -10,11 +10,20 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::{Availability, Node, NodeCondition, NodeId, Timestamp},
 };
-use jaco_state::edge::explain_remaining_traffic;
+use jaco_raft::{
+    clock::Clock,
+    raft::voters::{self, Change, Reach},
+};
+use jaco_state::{
+    command::{Command, RemoveNode},
+    edge::explain_remaining_traffic,
+    scheduler::{self, standby::owes_final_update},
+    state::State,
+};
 use tokio::time::Instant;
 
 use super::{
@@ -25,13 +34,6 @@ use super::{
         sessions::{HEARTBEAT, Sessions},
     },
     lost::LostNodes,
-};
-use crate::{
-    clock::Clock,
-    command::{Command, RemoveNode},
-    raft::voters::{self, Change, Reach},
-    scheduler::{self, standby::owes_final_update},
-    state::State,
 };
 
 /// Time for which a node must have been reachable before it gets a vote.

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use jaco_api::{error::ApiError, model::Timestamp};
+use jaco_model::{error::ApiError, model::Timestamp};
+use jaco_raft::clock::Clock;
+use jaco_state::{command::UpdateMode, state::State};
 
 use super::super::{driver::Task, propose::Propose};
-use crate::{clock::Clock, command::UpdateMode, state::State};
 
 pub(in crate::control) struct PreviewExpiry {
     pub(in crate::control) propose: Arc<dyn Propose>,

@@ -5,19 +5,19 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::Timestamp,
 };
-use tokio::time::Instant;
-
-use super::super::{driver::Task, propose::Propose, samples::Sampler};
-use crate::{
-    clock::Clock,
+use jaco_raft::clock::Clock;
+use jaco_state::{
     command::{Action, Command, Reconcile},
     scheduler::rebalance::{CYCLE, Rebalancer, Relocation},
     state::State,
 };
+use tokio::time::Instant;
+
+use super::super::{driver::Task, propose::Propose, samples::Sampler};
 
 /// Moves replicas away from hot nodes.
 pub(in crate::control) struct Rebalance {

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use jaco_api::{error::ApiError, model::Timestamp};
+use jaco_model::{error::ApiError, model::Timestamp};
+use jaco_state::state::State;
 
 use super::super::{driver::Task, group::Rekey};
-use crate::state::State;
 
 /// Rotates the data key when the state demands it.
 pub(in crate::control) struct KeyRotation {

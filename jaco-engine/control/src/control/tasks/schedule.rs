@@ -12,23 +12,23 @@ use std::{
 
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
-use jaco_api::{
+use jaco_model::{
     delay::backoff,
     error::{ApiError, ErrorCode},
     model::{DeploymentName, Timestamp},
+};
+use jaco_raft::clock::Clock;
+use jaco_state::{
+    command::{Command, Reconcile},
+    scheduler::{self, Readings},
+    state::State,
 };
 
 use super::{
     super::{driver::Task, former_hosts::FormerHosts, propose::Propose, samples::Sampler},
     lost::LostNodes,
 };
-use crate::{
-    clock::Clock,
-    command::{Command, Reconcile},
-    control::Sessions,
-    scheduler::{self, Readings},
-    state::State,
-};
+use crate::control::Sessions;
 
 /// Maximum number of batches that are proposed at a time: they share entries of the log.
 const MAX_PROPOSALS: usize = 64;

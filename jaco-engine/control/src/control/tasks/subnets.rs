@@ -7,17 +7,17 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::{NodeCondition, NodeId, Subnet, Timestamp},
 };
-
-use super::super::{driver::Task, propose::Propose, sessions::Sessions};
-use crate::{
-    clock::Clock,
+use jaco_raft::clock::Clock;
+use jaco_state::{
     command::{Command, ReleaseSubnets},
     state::State,
 };
+
+use super::super::{driver::Task, propose::Propose, sessions::Sessions};
 
 /// Interval between checks while something is in quarantine. The state does not show the confirmations.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -44,7 +44,7 @@ impl Subnets {
 /// Returns the raft index up to which the networks of every member are as assigned. Returns `None` while a member has
 /// not reported it.
 fn find_confirmed_index(state: &State, reported: impl Fn(NodeId) -> Option<u64>) -> Option<u64> {
-    let of = |node: &Arc<jaco_api::model::Node>| match node.condition {
+    let of = |node: &Arc<jaco_model::model::Node>| match node.condition {
         NodeCondition::Down => None,
         _ => reported(node.id),
     };
@@ -78,7 +78,7 @@ impl Task for Subnets {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::world::World;
+    use jaco_raft::testing::world::World;
 
     #[test]
     fn the_slowest_member_counts_and_one_that_is_down_has_confirmed_nothing() {

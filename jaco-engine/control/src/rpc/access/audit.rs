@@ -2,11 +2,12 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{AuditClassifier, AuditRecord, AuditType, UnknownAuditKind},
     pb::{self, audit_server},
 };
+use jaco_raft::watch::StateWatch;
 use tonic::{Request, Response, Status};
 
 use crate::{
@@ -18,7 +19,6 @@ use crate::{
             stream::{Answers, Gone, StreamClient, answers},
         },
     },
-    watch::StateWatch,
 };
 
 /// The audit log.

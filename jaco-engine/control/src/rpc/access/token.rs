@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use jaco_api::{
+use jaco_model::{
     convert::{InvalidMessage, parse},
     error::{ApiError, ErrorCode},
     model::{OperatorToken, Role, Span},
     pb::{self, token_server},
 };
+use jaco_raft::pki;
 use tonic::{Request, Response, Status};
 
 use crate::{
     admission::{self, TokenRequest},
-    pki,
     rpc::{Api, transport::gate::caller},
 };
 

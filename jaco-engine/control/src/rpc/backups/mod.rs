@@ -13,13 +13,17 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::join_all;
-use jaco_api::{
+use jaco_backup::BackupError;
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{AuditKind, BackupRecipient, Digest, Principal},
     pb::{self, backups_server},
 };
-use jaco_backup::BackupError;
+use jaco_state::{
+    command::{Command, RecordAudit},
+    state::payload,
+};
 use tokio::{sync::mpsc, task::JoinError};
 use tonic::{Request, Response, Status};
 
@@ -34,9 +38,7 @@ use super::{
 use crate::{
     admission,
     backup::{self, BackupSource},
-    command::{Command, RecordAudit},
     contents,
-    state::payload,
 };
 
 /// Maximum bytes of one message.

@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{NodeId, NodeName, RaftRole},
 };
+use jaco_raft::raft::{PeerAnswer, PeerQuery};
 
-use crate::{
-    raft::{PeerAnswer, PeerQuery},
-    rpc::Membership,
-};
+use crate::rpc::Membership;
 
 /// Time limit for another voter to take over.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);

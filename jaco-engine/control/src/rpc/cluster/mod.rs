@@ -5,7 +5,7 @@ pub(super) mod rekey;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{
@@ -13,6 +13,11 @@ use jaco_api::{
         RaftRole, Timestamp,
     },
     pb::{self, cluster_server},
+};
+use jaco_raft::pki::{self, JoinSecret};
+use jaco_state::{
+    state::{State, StoredTraefikConfig},
+    summary,
 };
 use tonic::{Request, Response, Status};
 
@@ -23,9 +28,6 @@ use super::{
 use crate::{
     admission,
     mount_table::{MountTable, PathRestriction},
-    pki::{self, JoinSecret},
-    state::{State, StoredTraefikConfig},
-    summary,
 };
 
 /// Creates and joins clusters, and shows their status and settings.

@@ -9,20 +9,21 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Actor, NodeId},
     pb,
 };
-
-use crate::{
-    command::{Command, Outcome, ReserveKey, RotateKey},
-    control,
+use jaco_raft::{
     enrol::EnrolError,
     raft::{Peer, PeerQuery},
-    rpc::Membership,
+};
+use jaco_state::{
+    command::{Command, Outcome, ReserveKey, RotateKey},
     seal::{self, SealError},
 };
+
+use crate::{control, rpc::Membership};
 
 /// Time limit for a member to store a key.
 const STORE_TIMEOUT: Duration = Duration::from_secs(3);

@@ -4,12 +4,13 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use futures::{FutureExt as _, future::join_all};
-use jaco_api::{
+use jaco_manifest::{Diagnostic, Source};
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::{self, Diagnostic, Source},
     model::{Hazard, Principal, UnknownHazard},
     pb,
 };
+use jaco_state::{command::STORAGE_CHANGED, state::State};
 
 use super::{closed_ports, host_paths, jobs, revision};
 use crate::{
@@ -17,14 +18,12 @@ use crate::{
         self, AdmittedManifest, ImagePorts, RequestedManifest, RouteImage, StorageFacts,
         TagMeaning, TagMeanings, VolumeQuery, repos::CommitApply,
     },
-    command::STORAGE_CHANGED,
     rpc::{
         Api, Membership,
         files::contents,
         images,
         volumes::{backups::list_backed_up, inventories},
     },
-    state::State,
 };
 
 /// Number of attempts while other commands change the same volumes or documents.
@@ -320,7 +319,8 @@ fn preview_apply(
     let before = present
         .map(|r| admission::open_definition(state, &membership.keyring, deployment, r))
         .transpose()?;
-    let mut differences = manifest::typed::diff(before.as_ref(), &admitted.document, show_secrets);
+    let mut differences =
+        jaco_manifest::typed::diff(before.as_ref(), &admitted.document, show_secrets);
     admission::describe_effects(state, admitted, &mut differences);
     admission::hide_unknown_ports(&mut differences);
     answer.revision = present.map_or(0, |r| r.number);

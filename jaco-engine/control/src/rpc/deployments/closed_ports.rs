@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     error::ErrorCode,
-    manifest::Diagnostic,
     model::{DeploymentName, Hazard, Principal, ServiceName},
 };
-use jaco_state::assignment::{RetargetedEntrance, list_retargeted};
-
-use crate::{
-    rpc::{Api, exec::try_port},
+use jaco_state::{
+    assignment::{RetargetedEntrance, list_retargeted},
     state::State,
 };
+
+use crate::rpc::{Api, exec::try_port};
 
 /// Maximum number of entrances that are tried. A service may publish thousands.
 const MAX_ENTRANCES: usize = 16;

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::Node,
     pb::{self, relay_client::RelayClient},

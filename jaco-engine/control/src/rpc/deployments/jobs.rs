@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     error::{ApiError, ErrorCode},
-    manifest::Diagnostic,
     model::{DeploymentName, Principal, ReplicaId},
 };
-
-use crate::{
+use jaco_state::{
     command::{Action, Command, Reconcile},
-    rpc::Membership,
     state::State,
 };
+
+use crate::rpc::Membership;
 
 /// Number of attempts to interrupt jobs while the scheduler changes the same deployment.
 const MAX_ATTEMPTS: u32 = 10;

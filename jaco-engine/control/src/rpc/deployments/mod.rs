@@ -11,23 +11,22 @@ mod writers;
 use std::sync::Arc;
 
 use apply::AllowedHazards;
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
-    manifest,
-    manifest::Diagnostic,
     model::{DeploymentName, Principal},
     pb::{self, deploy_server},
 };
-use tonic::{Request, Response, Status};
-
-use super::{Api, Membership, routes::headers::HeaderView, transport::gate::caller};
-use crate::{
-    admission,
+use jaco_state::{
     command::{Command, Outcome, RollbackDeployment},
     state::{State, StoredRevision},
     summary,
 };
+use tonic::{Request, Response, Status};
+
+use super::{Api, Membership, routes::headers::HeaderView, transport::gate::caller};
+use crate::admission;
 
 /// Changes and shows deployments.
 pub(crate) struct DeployService(pub(crate) Arc<Api>);
@@ -146,11 +145,11 @@ impl deploy_server::Deploy for DeployService {
             admission::open_definition(&state, &membership.keyring, &deployment, &revision)?;
         // Nobody may read the passwords of a service's clients, not even with `show_secrets`.
         document = if message.show_secrets {
-            manifest::typed::mask_passwords(&document)
+            jaco_manifest::typed::mask_passwords(&document)
         } else if admission::permit_change(&who, &deployment).is_ok() {
-            manifest::typed::mask(&document)
+            jaco_manifest::typed::mask(&document)
         } else {
-            manifest::typed::mask_for_viewers(&document)
+            jaco_manifest::typed::mask_for_viewers(&document)
         };
         let text = serde_json::to_string(&document)
             .expect("a manifest document has only string keys and finite numbers");

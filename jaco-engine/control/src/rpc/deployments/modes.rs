@@ -3,18 +3,18 @@
 use std::{net::IpAddr, sync::Arc};
 
 use ipnet::IpNet;
-use jaco_api::{
+use jaco_model::{
     convert::{InvalidMessage, parse},
     error::ApiError,
     model::{DeploymentName, Feature, PreviewSpec, Principal, Span},
     pb::{self, deployment_modes_server::DeploymentModes},
 };
+use jaco_state::command::UpdateMode;
 use tonic::{Request, Response, Status};
 
 use super::port_reports::wait_for_port_reports;
 use crate::{
     admission,
-    command::UpdateMode,
     rpc::{Api, transport::gate::caller},
 };
 

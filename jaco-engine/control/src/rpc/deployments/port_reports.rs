@@ -6,13 +6,13 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use jaco_api::model::{Node, NodeCondition};
-
-use crate::{
-    rpc::{Api, Membership, ask_if_drained, is_drained, routes::serving},
+use jaco_model::model::{Node, NodeCondition};
+use jaco_state::{
     state::{ClosedListeners, State},
     summary,
 };
+
+use crate::rpc::{Api, Membership, ask_if_drained, is_drained, routes::serving};
 
 /// Time limit for the reports of all nodes.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);

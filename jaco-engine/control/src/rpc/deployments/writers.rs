@@ -1,15 +1,15 @@
 //! Finds out whether a rollback or a change of replica counts starts a second database server.
 
-use jaco_api::{
-    manifest::Diagnostic,
-    model::{DeploymentDefinition, Feature},
+use jaco_manifest::Diagnostic;
+use jaco_model::model::{DeploymentDefinition, Feature};
+use jaco_state::{
+    command::{Command, ScaleDeployment},
+    state::State,
 };
 
 use crate::{
     admission::{VolumeQuery, WriterChange, open_definition},
-    command::{Command, ScaleDeployment},
     rpc::{Api, Membership, volumes::inventories},
-    state::State,
 };
 
 /// Returns the hazards of a command that activates stored content.

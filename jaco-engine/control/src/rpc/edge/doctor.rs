@@ -3,19 +3,18 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use futures::future::join_all;
-use jaco_api::model::{Check, Finding, units};
-use jaco_state::edge::list_alternatives;
-use tokio::time::timeout;
-
-use super::OwnEdge;
-use crate::{
-    admission::VisibleDeployments,
-    rpc::Api,
+use jaco_model::model::{Check, Finding, units};
+use jaco_state::{
+    edge::list_alternatives,
     state::State,
     summary::edge::{
         EdgeFault, describe_edge, find_address_fault, find_only_node, find_records_fault,
     },
 };
+use tokio::time::timeout;
+
+use super::OwnEdge;
+use crate::{admission::VisibleDeployments, rpc::Api};
 
 const PROVIDER_TIMEOUT: Duration = Duration::from_secs(5);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);

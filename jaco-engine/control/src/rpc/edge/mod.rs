@@ -6,17 +6,17 @@ mod settings;
 use std::{collections::BTreeSet, io, net::IpAddr, sync::Arc};
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_model::{
     convert::{parse, parse_all},
     error::{ApiError, ErrorCode},
     model::Domain,
     pb::{self, edge_server},
 };
+use jaco_state::summary::edge::describe_edge;
 use tonic::{Request, Response, Status};
 
 pub(super) use self::settings::prove_setting;
 use super::Api;
-use crate::summary::edge::describe_edge;
 
 /// This node's access to its network and to its DNS provider.
 #[async_trait]

@@ -3,22 +3,22 @@
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use jaco_api::{
+use jaco_model::{
     convert::parse_all,
     error::{ApiError, ErrorCode},
     model::{EdgeSettings, Node, NodeCondition, units},
     pb::{self, relay_client::RelayClient},
 };
-use jaco_state::edge::{
-    SteadyTimes,
-    records::{list_addresses, list_equipped, plan_records},
+use jaco_state::{
+    edge::{
+        SteadyTimes,
+        records::{list_addresses, list_equipped, plan_records},
+    },
+    state::State,
 };
 
 use super::{survey_address, sync_records};
-use crate::{
-    rpc::{Api, nodes::ask::with_time_limit, relay::relayed},
-    state::State,
-};
+use crate::rpc::{Api, nodes::ask::with_time_limit, relay::relayed};
 
 /// The time limit of a node for each of the two steps: the check and the first change.
 const TRIAL_TIMEOUT: Duration = Duration::from_secs(13);

@@ -8,7 +8,7 @@ use std::{io, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{future::BoxFuture, stream::BoxStream};
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         ClusterId, ExecCommand, NodeUsage, PathInfo, RegistryPath, ReplicaId, ReplicaUsage, Signal,

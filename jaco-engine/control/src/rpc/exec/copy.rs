@@ -4,7 +4,7 @@ use std::{io, sync::Arc};
 
 use bytes::Bytes;
 use futures::{StreamExt as _, stream::BoxStream};
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::NodeName,
     pb::{self, copy_input, relay_client::RelayClient, relay_copy::Message},

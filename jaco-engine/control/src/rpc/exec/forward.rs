@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt as _, stream::BoxStream};
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{DeploymentName, NodeName, Principal, ReplicaId, ServiceName},
     pb::{self, forward_input, forward_output::Output},

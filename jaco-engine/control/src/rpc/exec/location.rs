@@ -2,17 +2,17 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{AuditKind, Identity, NodeName, Principal, ReplicaId},
     pb::{self, relay_client::RelayClient},
 };
+use jaco_state::command::{Command, RecordAudit};
 use tonic::transport::Channel;
 
 use super::target::{ReplicaContainer, ReplicaSelector};
 use crate::{
     admission,
-    command::{Command, RecordAudit},
     rpc::{Api, Membership, relay, tasks::attach::find_task},
 };
 

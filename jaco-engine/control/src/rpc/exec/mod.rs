@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 pub(super) use forward::try_port;
 use futures::StreamExt as _;
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{ExecCommand, ReplicaId},

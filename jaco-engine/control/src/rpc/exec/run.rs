@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::{StreamExt as _, stream::BoxStream};
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::{ExecCommand, ReplicaId},
     pb::{self, exec_input, exec_output},

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{DeploymentName, Intent, NodeId, Replica, ReplicaId, ReplicaState, ServiceName},
     pb,
 };
-
-use crate::{state::State, summary};
+use jaco_state::{state::State, summary};
 
 /// The selection of a caller: one replica, or any replica of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]

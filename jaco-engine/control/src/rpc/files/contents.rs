@@ -4,11 +4,12 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use futures::future::join_all;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Digest, MAX_CONTENT_BYTES, Node, NodeId, Principal},
     pb::{self, contents_server, relay_client::RelayClient},
 };
+use jaco_state::state::{State, covers};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::{
@@ -21,7 +22,6 @@ use crate::{
             stream::{Answers, answers},
         },
     },
-    state::{State, covers},
 };
 
 /// Maximum bytes of one message.

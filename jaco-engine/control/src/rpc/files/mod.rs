@@ -4,21 +4,18 @@ pub(super) mod contents;
 
 use std::sync::Arc;
 
-use jaco_api::{
+use jaco_model::{
     convert::{InvalidMessage, parse},
     error::{ApiError, ErrorCode},
     model::{FileId, FileKind, FileSummary, NamedFile},
     pb::{self, files_server},
 };
+use jaco_state::{registry_login::registry_of, state::State};
 use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
 
 use super::{Api, transport::gate::caller};
-use crate::{
-    admission::{self, VisibleDeployments},
-    registry_login::registry_of,
-    state::State,
-};
+use crate::admission::{self, VisibleDeployments};
 
 /// Secrets and configs of the cluster.
 pub(crate) struct FileService(pub(crate) Arc<Api>);

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use jaco_api::model::{Digest, NodeId, Timestamp};
+use jaco_model::model::{Digest, NodeId, Timestamp};
 
 use crate::admission::{NodeBuild, TagMeaning, TagUse};
 

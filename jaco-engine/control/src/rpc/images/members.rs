@@ -3,23 +3,23 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, future::join_all, stream};
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Digest, ImageOrigin, Node, NodeName, NodeStatus, StoredImage, Timestamp},
     pb::{self, image_piece::Piece, relay_client::RelayClient},
 };
+use jaco_raft::retry::Backoff;
+use jaco_state::state::State;
 use tonic::transport::Channel;
 
 use super::{ImagePieces, IncomingImage, MAX_MESSAGE_BYTES, pieces, received_files};
 use crate::{
     admission::NodeBuild,
-    retry::Backoff,
     rpc::{
         Api, Membership,
         nodes::ask::{NodeAnswers, ask_all, with_time_limit},
         relay::relayed,
     },
-    state::State,
 };
 
 /// Time limit for a member to say whether it has an image.

@@ -18,13 +18,14 @@ mod waiting;
 use std::{collections::BTreeMap, sync::Arc};
 
 use futures::{FutureExt as _, StreamExt as _};
-use jaco_api::{
+use jaco_client::ImageTransfer;
+use jaco_model::{
     convert::{parse, parse_digest},
     error::{ApiError, ErrorCode},
     model::{AuditType, Digest, ImageName, ImageOrigin, NodeName, Principal, StoredImage},
     pb::{self, image_piece::Piece, images_server},
 };
-use jaco_client::ImageTransfer;
+use jaco_state::command::{Command, RecordAudit};
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -42,10 +43,7 @@ use super::{
         stream::{Answers, answers},
     },
 };
-use crate::{
-    admission::{self, VisibleDeployments},
-    command::{Command, RecordAudit},
-};
+use crate::admission::{self, VisibleDeployments};
 pub(crate) use members::{is_on_any_node, pin_build};
 
 /// Maximum size of a message. That with the configuration of an image is the largest.

@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use jaco_api::{
+use jaco_client::ImageTransfer;
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Digest, ImageOrigin, PrunedImage, PullPolicy, StoredImage, Timestamp},
     pb::image_piece::Piece,
 };
-use jaco_client::ImageTransfer;
 use tokio::sync::oneshot;
 
 use crate::{

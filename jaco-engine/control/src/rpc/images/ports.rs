@@ -7,18 +7,18 @@ use std::{
 };
 
 use futures::future::join_all;
-use jaco_api::{
+use jaco_model::{
     convert::InvalidMessage,
     error::{ApiError, ErrorCode},
     model::{Node, NodeStatus, PullPolicy},
     pb,
 };
+use jaco_state::state::State;
 
 use super::members::{FIND_TIMEOUT, client, pin_build};
 use crate::{
     admission::{NodeBuild, RouteImage, TagMeaning, TagMeanings, TcpPorts, unpin},
     rpc::{Api, nodes::ask::ask_all, relay::relayed},
-    state::State,
 };
 
 /// Returns the ports of the images that nodes have.

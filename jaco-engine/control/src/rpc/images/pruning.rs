@@ -4,7 +4,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::{Node, Principal, PrunedNode},
     pb,

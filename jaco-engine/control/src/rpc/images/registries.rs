@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{NamedFile, RegistryLogin, RegistryPath},
     pb::{self, registries_server},
 };
+use jaco_state::registry_login::{LoginSecret, id_of, logins};
 use tonic::{Request, Response, Status};
 
 use crate::{
     admission::{self, permit_unlimited},
-    registry_login::{LoginSecret, id_of, logins},
     rpc::{Api, Membership, transport::gate::caller},
 };
 

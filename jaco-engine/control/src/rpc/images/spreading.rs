@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::{Digest, Node, NodeStatus, runs_on},
     pb,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::model::{ImageName, ImageSummary, NodeName, StoredImage, Timestamp};
+use jaco_model::model::{ImageName, ImageSummary, NodeName, StoredImage, Timestamp};
 
 use crate::admission::{VisibleDeployments, unpin};
 
@@ -45,7 +45,7 @@ fn is_visible(name: &str, visible: &VisibleDeployments) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::Principal;
+    use jaco_model::model::Principal;
 
     use super::*;
     use crate::admission::tests::deployer;

@@ -10,10 +10,11 @@ use std::{
 };
 
 use futures::future::join_all;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Feature, Node, Principal, RegistryPath},
 };
+use jaco_state::state::State;
 use tokio::time::{Instant, timeout_at};
 
 use super::{
@@ -26,7 +27,6 @@ use crate::{
         TagMeaning, TagMeanings, TagUse, TaggedImage, add_fallback_platforms, permit_unlimited,
     },
     rpc::{Api, Membership},
-    state::State,
 };
 
 /// Maximum time for all answers together.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::{error::ApiError, model::StoredImage};
+use jaco_model::{error::ApiError, model::StoredImage};
 
 use super::members::ask;
 use crate::{

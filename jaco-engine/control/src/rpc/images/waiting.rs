@@ -1,13 +1,10 @@
 //! Ends the wait of the replicas that lack an image which has just been delivered. Their nodes would
 //! try again only after a delay that has grown with each failure.
 
-use jaco_api::model::{Actor, Intent, Replica};
+use jaco_model::model::{Actor, Intent, Replica};
+use jaco_state::command::{Action, Command, Reconcile};
 
-use crate::{
-    admission::unpin,
-    command::{Action, Command, Reconcile},
-    rpc::Membership,
-};
+use crate::{admission::unpin, rpc::Membership};
 
 /// Returns a reference without its registry and its namespace, which have several spellings.
 fn shorten(image: &str) -> &str {

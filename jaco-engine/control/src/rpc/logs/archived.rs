@@ -6,17 +6,18 @@ use futures::{
     StreamExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
 };
-use jaco_api::{
+use jaco_model::{
     model::{Feature, Node},
     pb::{self, relay_client::RelayClient},
 };
+use jaco_state::state::State;
 use tonic::Status;
 
 use super::{
     LogSelector,
     outputs::{Item, OutputFailure, items},
 };
-use crate::{rpc::Api, state::State};
+use crate::rpc::Api;
 
 /// Returns whether a node can be asked for its archive.
 pub(super) fn has_archive(state: &State, node: &Node) -> bool {

@@ -4,16 +4,16 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
+use jaco_model::{
     model::{LogPosition, Replica, ReplicaId},
     pb,
 };
-
-use super::{LogSelector, ReplicaLogQuery};
-use crate::{
+use jaco_state::{
     seal::{self, Keyring},
     state::State,
 };
+
+use super::{LogSelector, ReplicaLogQuery};
 
 /// Returns the last lines of the selected containers that have failed and are gone, oldest first. A gap for each of
 /// them tells that the rest is missing. Leaves out containers that the client has read in an earlier stream.

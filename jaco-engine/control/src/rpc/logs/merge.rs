@@ -9,10 +9,12 @@ use std::{
 };
 
 use futures::{FutureExt as _, StreamExt as _, stream::BoxStream, stream::SelectAll};
-use jaco_api::{
+use jaco_model::{
     model::{LogPosition, NodeId, Replica, ReplicaId, Timestamp},
     pb,
 };
+use jaco_raft::{retry::Backoff, watch::StateWatch};
+use jaco_state::state::State;
 use tokio::time::Instant;
 
 use super::{
@@ -21,12 +23,7 @@ use super::{
     outputs::{Item, OutputFailure, Outputs},
     position::{Unread, first_read, repeat_read},
 };
-use crate::{
-    retry::Backoff,
-    rpc::transport::stream::{Gone, StreamClient},
-    state::State,
-    watch::StateWatch,
-};
+use crate::rpc::transport::stream::{Gone, StreamClient};
 
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(500);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);

@@ -12,12 +12,13 @@ mod quota;
 use std::{collections::BTreeMap, sync::Arc};
 
 use futures::{StreamExt as _, stream::BoxStream};
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{DeploymentName, LogPosition, Replica, ReplicaId, ServiceName, Timestamp},
     pb::{self, logs_server},
 };
+use jaco_state::{state::State, summary};
 use tonic::{Request, Response, Status};
 
 use self::{
@@ -31,7 +32,7 @@ use super::{
         stream::{Answers, Gone, StreamClient, answers},
     },
 };
-use crate::{admission, state::State, summary};
+use crate::admission;
 
 /// Maximum number of lines in one message.
 const MAX_LINES: usize = 256;

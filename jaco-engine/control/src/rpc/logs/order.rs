@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::pb;
+use jaco_model::pb;
 
 /// Sorts lines of several replicas by time. The lines of one replica keep their order, even if its clock was changed.
 pub(super) fn sort_by_time(lines: &mut [pb::LogLine]) {

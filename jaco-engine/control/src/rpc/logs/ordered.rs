@@ -9,20 +9,18 @@ use std::{
 };
 
 use futures::{FutureExt as _, StreamExt as _, future::join_all, stream::BoxStream};
-use jaco_api::{
+use jaco_model::{
     model::{LogPosition, Replica, ReplicaId},
     pb,
 };
+use jaco_state::state::State;
 
 use super::{
     LogSelector, MAX_LINES, ReplicaLogLine, ReplicaLogQuery,
     outputs::{Item, OutputFailure, Outputs},
     position::{Unread, first_read},
 };
-use crate::{
-    rpc::transport::stream::{Gone, StreamClient},
-    state::State,
-};
+use crate::rpc::transport::stream::{Gone, StreamClient};
 
 /// Maximum time to wait for the next line of a container. If it takes longer, its lines follow after all others.
 const LINE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -231,7 +229,7 @@ impl OrderedLogs {
 #[cfg(test)]
 mod tests {
     use futures::stream;
-    use jaco_api::model::Timestamp;
+    use jaco_model::model::Timestamp;
 
     use super::*;
 

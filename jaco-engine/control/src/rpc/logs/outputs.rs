@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::{StreamExt as _, stream, stream::BoxStream};
-use jaco_api::{
+use jaco_model::{
     error::ErrorCode,
     model::{Actor, Node, NodeId, NodeName, Replica, Timestamp},
     pb::{self, relay_client::RelayClient},

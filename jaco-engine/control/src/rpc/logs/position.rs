@@ -1,6 +1,6 @@
 //! Continues to read the output of a replica at a position. Pure.
 
-use jaco_api::model::{LogPosition, Timestamp};
+use jaco_model::model::{LogPosition, Timestamp};
 
 use super::ReplicaLogQuery;
 

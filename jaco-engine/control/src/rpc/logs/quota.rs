@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use jaco_api::{
+use jaco_model::{
     model::{Identity, NodeId},
     sync::LockExt as _,
 };

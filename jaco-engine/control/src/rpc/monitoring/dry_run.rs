@@ -3,31 +3,33 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use futures::FutureExt;
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
-    manifest::Diagnostic,
     model::{
         Availability, DeletionCause, Feature, Hazard, NodeName, OperatorAction, Principal, Role,
         TransferKind, VolumeId, VolumeTransfer,
     },
     pb,
 };
-use jaco_state::updates::UpdateSelection;
+use jaco_state::{
+    command::{Command, StartTransfer, UpdateMode},
+    state::{CommitApproval, State},
+    updates::UpdateSelection,
+};
 
 use crate::{
     admission::{
         self, NodeOption, TransferPlanner, VolumeQuery,
         updates::{admit_update, permit_update},
     },
-    command::{Command, StartTransfer, UpdateMode},
     rpc::{
         Api, Membership, deployments, nodes,
         status::outdated,
         tasks, updates,
         volumes::{inventories, protection::choose_drilled, transfers::TransferService},
     },
-    state::{CommitApproval, State},
 };
 
 /// The effort that a dry run may take.

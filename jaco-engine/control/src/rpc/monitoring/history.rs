@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Span, Timestamp, USAGE_RESOLUTIONS, UsageHistory},
     pb::{self, relay_client::RelayClient},
 };
+use jaco_state::state::State;
 
 use crate::{
     admission::{VisibleDeployments, open_definition},
     rpc::{Api, Membership, nodes::ask::ask_all},
-    state::State,
 };
 
 const MAX_POINTS: u32 = 240;

@@ -11,15 +11,16 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::{future::join_all, stream::BoxStream};
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Notification, NotificationChannel, UsageHistory},
     pb::{self, monitoring_server::Monitoring},
 };
+use jaco_state::{state::State, summary};
 use tonic::{Request, Response, Status};
 
 use super::{Api, transport::gate::caller};
-use crate::{admission::VisibleDeployments, state::State, summary};
+use crate::admission::VisibleDeployments;
 
 /// What a node has recorded, and its way to the targets of notifications.
 #[async_trait]

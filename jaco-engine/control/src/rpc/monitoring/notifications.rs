@@ -1,7 +1,7 @@
 //! Manages the targets of notifications. They learn of every deployment, and make nodes send requests, so they need an unlimited administrator.
 
 use globset::Glob;
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
@@ -10,16 +10,18 @@ use jaco_api::{
     },
     pb::{self, notifications_server::Notifications},
 };
+use jaco_state::{
+    command::UpdateMonitoring,
+    seal,
+    state::{State, StoredTarget},
+    summary::problems::Symptom,
+};
 use tonic::{Request, Response, Status};
 
 use super::MonitoringService;
 use crate::{
     admission::{OUTDATED_NODES_HINT, permit_unlimited, require_feature},
-    command::UpdateMonitoring,
     rpc::{Membership, transport::gate::caller},
-    seal,
-    state::{State, StoredTarget},
-    summary::problems::Symptom,
 };
 
 const MAX_CHANNEL_BYTES: usize = 8 << 10;

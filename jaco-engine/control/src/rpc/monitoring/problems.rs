@@ -3,7 +3,7 @@
 use std::{cell::LazyCell, sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         ClusterProblem, DeploymentName, Feature, OperatorAction, Principal, ProblemKind,
@@ -11,16 +11,18 @@ use jaco_api::{
     },
     pb,
 };
+use jaco_raft::raft::{Peer, PeerQuery};
+use jaco_state::{
+    seal,
+    state::State,
+    summary::problems::{Symptom, consult_records, find_symptoms, fold_symptoms, list_ended},
+};
 
 use super::remedies::{check_remedies, skip_remedies};
 use crate::{
     admission::VisibleDeployments,
     backup::schedule::ScheduleProgress,
-    raft::{Peer, PeerQuery},
     rpc::{Api, Membership, status::outdated},
-    seal,
-    state::State,
-    summary::problems::{Symptom, consult_records, find_symptoms, fold_symptoms, list_ended},
 };
 
 /// The time after its schedule at which a backup of the cluster is overdue.

@@ -3,7 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use jaco_api::model::{ClusterProblem, Hazard, Identity, OperatorAction, Principal, Remedy, Role};
+use jaco_model::model::{
+    ClusterProblem, Hazard, Identity, OperatorAction, Principal, Remedy, Role,
+};
 use tokio::time::timeout;
 
 use super::dry_run::{DryRun, DryRunDepth};

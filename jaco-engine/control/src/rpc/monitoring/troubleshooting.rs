@@ -1,10 +1,11 @@
 //! `jaco.v1.Troubleshooting`.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Feature, Principal, Span},
     pb::{self, troubleshooting_server::Troubleshooting},
 };
+use jaco_state::{command::UpdateMonitoring, summary::problems::consult_records};
 use tonic::{Request, Response, Status};
 
 use super::{
@@ -14,9 +15,7 @@ use super::{
 };
 use crate::{
     admission::{self, VisibleDeployments},
-    command::UpdateMonitoring,
     rpc::transport::gate::caller,
-    summary::problems::consult_records,
 };
 
 /// A longer silence would be forgotten.

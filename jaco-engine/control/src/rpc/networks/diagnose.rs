@@ -4,13 +4,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         Check, DiskFaultKind, DoctorReport, Finding, Listener, Node, NodeName, Span, Timestamp,
     },
     pb::{self, relay_client::RelayClient},
 };
+use jaco_state::state::State;
 use tonic::Response;
 
 use crate::admission::{VisibleDeployments, list_exceptions};
@@ -21,7 +22,6 @@ use crate::rpc::{
     relay::relayed,
     transport::stream::{Answers, answers},
 };
-use crate::state::State;
 
 /// Time limits for a node to check itself, and to repair and check again.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(6);
@@ -171,7 +171,7 @@ async fn ask(api: &Api, node: &Node, repair: bool) -> Result<pb::DoctorReport, A
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::FindingOutcome;
+    use jaco_model::model::FindingOutcome;
 
     use super::*;
 

@@ -3,7 +3,7 @@
 //! A trait for the part of the node that knows its firewall, mesh and bridges.
 
 use async_trait::async_trait;
-use jaco_api::model::Finding;
+use jaco_model::model::Finding;
 
 /// Checks the data plane of this node.
 #[async_trait]

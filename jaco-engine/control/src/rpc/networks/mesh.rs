@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::{Actor, MeshKeyRotation, MeshStatus, Node},
     pb::{self, relay_client::RelayClient},

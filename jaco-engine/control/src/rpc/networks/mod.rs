@@ -6,14 +6,15 @@ pub(super) mod mesh;
 
 use std::sync::Arc;
 
-use jaco_api::{
+use jaco_model::{
     model::{ResourceKind, ResourceName},
     pb::{self, networks_server},
 };
+use jaco_state::summary;
 use tonic::{Request, Response, Status};
 
 use super::{Api, transport::gate::caller};
-use crate::{admission::VisibleDeployments, summary};
+use crate::admission::VisibleDeployments;
 
 /// Networks of deployments.
 pub(crate) struct NetworkService(pub(crate) Arc<Api>);

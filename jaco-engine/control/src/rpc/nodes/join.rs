@@ -7,21 +7,18 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{Actor, Digest, NodeName},
     pb::{self, join_server},
 };
+use jaco_raft::{clock::Clock, enrol, pki::token_digest, raft::Admits};
+use jaco_state::command::{AdmitNode, Command, Outcome};
 use tonic::{Request, Response, Status};
 
 use crate::{
     admission::Peer,
-    clock::Clock,
-    command::{AdmitNode, Command, Outcome},
-    enrol,
-    pki::token_digest,
-    raft::Admits,
     rpc::{Api, Membership},
 };
 

@@ -6,13 +6,22 @@ pub(super) mod overview;
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{Availability, Feature, JoinToken, Node, NodeName, RaftRole, ReplicaId, Timestamp},
     pb::{self, nodes_server},
 };
-use jaco_state::edge::explain_remaining_traffic;
+use jaco_raft::{
+    pki::{self, CaPin, JoinSecret},
+    raft::RaftStatus,
+};
+use jaco_state::{
+    command::{Command, IssueJoinToken, UpdateEdge},
+    edge::explain_remaining_traffic,
+    state::State,
+    summary,
+};
 use tonic::{Request, Response, Status};
 
 use super::{
@@ -26,14 +35,7 @@ use super::{
     },
     volumes::backups::refuse_departure,
 };
-use crate::{
-    admission::{self, VisibleDeployments},
-    command::{Command, IssueJoinToken, UpdateEdge},
-    pki::{self, CaPin, JoinSecret},
-    raft::RaftStatus,
-    state::State,
-    summary,
-};
+use crate::admission::{self, VisibleDeployments};
 
 /// Default lifetime of a join token.
 const JOIN_TOKEN_LIFE: Duration = Duration::from_secs(24 * 60 * 60);

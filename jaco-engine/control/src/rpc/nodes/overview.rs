@@ -2,12 +2,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use jaco_api::{model::NodeId, pb};
+use jaco_model::{model::NodeId, pb};
+use jaco_raft::raft::{PeerAnswer, PeerQuery};
 
-use crate::{
-    raft::{PeerAnswer, PeerQuery},
-    rpc::Membership,
-};
+use crate::rpc::Membership;
 
 /// Time limit for the leader's answer. Callers show the rest without it.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);

@@ -10,7 +10,7 @@ mod service;
 
 use std::{io, sync::Arc};
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Actor, Node, NodeName, ReplicaId},
     pb,

@@ -2,18 +2,16 @@
 
 use std::sync::Arc;
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::Node,
 };
+use jaco_raft::raft::{GrpcTransport, Member, Peer};
 use tokio::sync::watch;
 use tonic::transport::Channel;
 
 use super::Peers;
-use crate::{
-    raft::{GrpcTransport, Member, Peer},
-    rpc::Membership,
-};
+use crate::rpc::Membership;
 
 impl Peers for GrpcTransport {
     fn channel(&self, to: &Node) -> Result<Channel, ApiError> {

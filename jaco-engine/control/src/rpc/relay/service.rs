@@ -7,7 +7,7 @@ use std::{net::IpAddr, sync::Arc};
 
 use bytes::Bytes;
 use futures::{StreamExt as _, stream::BoxStream};
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{Actor, ExecCommand, Identity, NodeName, ReplicaId},

@@ -1,12 +1,13 @@
 //! Adds and changes Git repositories, after trying their servers.
 
-use jaco_api::{
+use jaco_git::{GitScheme, RepoTools, create_secret, fingerprint_key};
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{Feature, Principal, RepoName, repo_not_found, units},
     pb,
 };
-use jaco_git::{GitScheme, RepoTools, create_secret, fingerprint_key};
+use jaco_state::command::{RepoChange, UpdateRepo};
 
 use super::describe_repo;
 use crate::{
@@ -15,7 +16,6 @@ use crate::{
         repos::{RepoConfig, find_visible, permit_settings, refuse_dropped_previews, unreadable},
         require_feature,
     },
-    command::{RepoChange, UpdateRepo},
     rpc::Api,
 };
 

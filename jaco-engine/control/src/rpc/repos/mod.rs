@@ -5,24 +5,24 @@ mod configure;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use jaco_api::{
+use jaco_git::fingerprint_key;
+use jaco_model::{
     convert::{parse, parse_all},
     error::{ApiError, ErrorCode},
     model::{DeploymentName, Principal, RepoName, RepoStatus},
     pb::{self, relay_client::RelayClient, repos_server},
 };
-use jaco_git::fingerprint_key;
-use tonic::{Request, Response, Status};
-
-use super::{Api, Membership, nodes, relayed, transport::gate::caller};
-use crate::{
-    admission::{
-        VisibleDeployments, permit_read, permit_unlimited,
-        repos::{RepoConfig, approve, find_visible, is_visible, resume, unreadable},
-    },
+use jaco_state::{
     command::{RepoChange, UpdateRepo},
     state::{CommitApproval, State, StoredRepo},
     summary::repos::{describe_stacks, find_obstacle},
+};
+use tonic::{Request, Response, Status};
+
+use super::{Api, Membership, nodes, relayed, transport::gate::caller};
+use crate::admission::{
+    VisibleDeployments, permit_read, permit_unlimited,
+    repos::{RepoConfig, approve, find_visible, is_visible, resume, unreadable},
 };
 
 const LOG_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);

@@ -1,8 +1,9 @@
 //! Shows the header values of routes, which may be keys, only to callers that may change the route.
 
-use jaco_api::model::{DeploymentName, DeploymentStatus, Hidden, Principal, RouteSpec};
+use jaco_model::model::{DeploymentName, DeploymentStatus, Hidden, Principal, RouteSpec};
+use jaco_state::seal::Keyring;
 
-use crate::{admission::permit_change, seal::Keyring};
+use crate::admission::permit_change;
 
 /// Replaces stored header values with what one caller may see.
 #[derive(Debug, Clone)]

@@ -6,7 +6,7 @@ pub(super) mod serving;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         Node, NodeRoutes, Principal, ResourceKind, ResourceName, RouteOptions, StoredRoute,
@@ -14,6 +14,7 @@ use jaco_api::{
     },
     pb::{self, route_report, routes_server},
 };
+use jaco_state::{state::State, summary};
 use tonic::{Request, Response, Status};
 
 use super::{
@@ -23,11 +24,7 @@ use super::{
         stream::{Answers, answers},
     },
 };
-use crate::{
-    admission::{VisibleDeployments, permit_read},
-    state::State,
-    summary,
-};
+use crate::admission::{VisibleDeployments, permit_read};
 
 /// Routes of domains.
 pub(crate) struct RouteService(pub(crate) Arc<Api>);

@@ -4,7 +4,7 @@
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::{Listener, Node, ServedDomain},
     pb::{self, relay_client::RelayClient},

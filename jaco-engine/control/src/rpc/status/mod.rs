@@ -6,12 +6,14 @@ pub(super) mod usage;
 
 use std::sync::Arc;
 
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{ReplicaEvent, ReplicaId},
     pb::{self, watch_server},
 };
+use jaco_raft::watch::StateWatch;
+use jaco_state::{seal, state::State, summary};
 use tokio::{
     sync::watch,
     time::{Instant, sleep_until},
@@ -31,10 +33,6 @@ use super::{
 use crate::{
     admission::{VisibleDeployments, permit_read},
     control::Lease,
-    seal,
-    state::State,
-    summary,
-    watch::StateWatch,
 };
 use rows::{Changes, RowSelection};
 
@@ -128,7 +126,7 @@ impl watch_server::Watch for WatchService {
 /// Detects whether this node's state may be out of date: the node has not heard for a while from a leader that a
 /// majority follows.
 struct StalenessCheck {
-    raft: watch::Receiver<crate::raft::RaftStatus>,
+    raft: watch::Receiver<jaco_raft::raft::RaftStatus>,
     lease: watch::Receiver<Lease>,
 }
 

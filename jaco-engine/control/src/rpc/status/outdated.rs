@@ -5,7 +5,7 @@
 use std::{sync::Arc, time::Duration};
 
 use http::{HeaderValue, Response};
-use jaco_api::pb;
+use jaco_model::pb;
 use tokio::time::Instant;
 
 use crate::rpc::Membership;

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{
@@ -11,12 +11,11 @@ use jaco_api::{
     },
     pb,
 };
+use jaco_state::{state::State, summary};
 
 use crate::{
     admission::{VisibleDeployments, permit_read},
     rpc::routes::headers::HeaderView,
-    state::State,
-    summary,
 };
 
 /// Maximum number of rows in one message, so that messages do not grow with the cluster.
@@ -221,14 +220,12 @@ fn find_touched_deployments(
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::{CertificateSource, NodeId};
+    use jaco_model::model::{CertificateSource, NodeId};
+    use jaco_raft::testing::builders::{Scenario, Stack, certificate, name};
+    use jaco_state::command::{Command, DeleteCertificate, ImportCertificate, UpdateNode};
 
     use super::*;
-    use crate::{
-        admission::tests::deployer,
-        command::{Command, DeleteCertificate, ImportCertificate, UpdateNode},
-        testing::builders::{Scenario, Stack, certificate, name},
-    };
+    use crate::admission::tests::deployer;
 
     /// Returns the domains of new or changed certificates, and of removed ones.
     fn changed_domains(

@@ -5,7 +5,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, stream::FuturesUnordered};
-use jaco_api::{
+use jaco_model::{
     error::ApiError,
     model::{Node, NodeId},
     pb::{self, relay_client::RelayClient},

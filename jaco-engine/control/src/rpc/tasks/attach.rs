@@ -3,22 +3,22 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::stream::BoxStream;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Actor, Intent, Reason, Replica, ReplicaId},
     pb,
 };
+use jaco_state::{
+    command::{Command, StopTask},
+    state::State,
+};
 use tokio::time::timeout;
 use tonic::Response;
 
-use crate::{
-    command::{Command, StopTask},
-    rpc::{
-        Api, CommandInput, Membership,
-        exec::{announce, send_exit_code, send_output},
-        transport::stream::{Answers, Gone, StreamClient, answers},
-    },
-    state::State,
+use crate::rpc::{
+    Api, CommandInput, Membership,
+    exec::{announce, send_exit_code, send_output},
+    transport::stream::{Answers, Gone, StreamClient, answers},
 };
 
 /// Time within which a change to a task reaches this node's state.

@@ -5,12 +5,17 @@ pub(super) mod attach;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use jaco_api::{
+use jaco_manifest::{Diagnostic, Source};
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
-    manifest::{self, Diagnostic, Source},
     model::{ExecCommand, Feature, Principal, ReplicaId},
     pb::{self, tasks_server},
+};
+use jaco_state::{
+    command::{Command, CreateTask, Outcome, StopTask},
+    seal,
+    state::payload,
 };
 use prost::Message as _;
 use tonic::{Request, Response, Status};
@@ -25,11 +30,8 @@ use super::{
     files::contents,
     transport::gate::caller,
 };
-use crate::{
-    admission::{self, RequestedManifest, StorageFacts, TagMeanings, TaskRequest, TaskSource},
-    command::{Command, CreateTask, Outcome, StopTask},
-    seal,
-    state::payload,
+use crate::admission::{
+    self, RequestedManifest, StorageFacts, TagMeanings, TaskRequest, TaskSource,
 };
 
 /// Creates and stops one-off tasks.
@@ -160,7 +162,7 @@ async fn admit_manifest(
     let keyring = &membership.keyring;
     let jaco = Source { name: message.jaco_name, text: message.jaco };
     let compose = Source { name: message.compose_name, text: message.compose };
-    let compose = manifest::enable_for_task(&compose, request.service.as_str());
+    let compose = jaco_manifest::enable_for_task(&compose, request.service.as_str());
     let requested = RequestedManifest::read(&state, who, keyring, &jaco, &compose)?;
     let facts = StorageFacts {
         compose_project: message.compose_project,

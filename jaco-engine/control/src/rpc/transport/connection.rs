@@ -8,6 +8,7 @@ use std::{
 };
 
 use futures::{Stream, StreamExt as _};
+use jaco_raft::pki;
 use tokio::{
     io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf},
     net::{TcpStream, UnixListener, UnixStream},
@@ -17,7 +18,7 @@ use tokio_rustls::server::TlsStream;
 use tokio_stream::wrappers::{ReceiverStream, UnixListenerStream};
 use tonic::transport::server::Connected;
 
-use crate::{admission::Peer, pki};
+use crate::admission::Peer;
 
 /// Maximum number of connections of one listener; more wait.
 const MAX_CONNECTIONS: usize = 1_024;

@@ -14,14 +14,11 @@ use futures::{
 };
 use http::{HeaderMap, HeaderValue};
 use http_body::Frame;
+use jaco_raft::{clock::Clock, watch::StateWatch};
+use jaco_state::state::State;
 use tonic::{Status, body::Body};
 
-use crate::{
-    admission::{self, Peer},
-    clock::Clock,
-    state::State,
-    watch::StateWatch,
-};
+use crate::admission::{self, Peer};
 
 /// Time between two checks of a token that expires. The clock of a host may jump.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);

@@ -12,7 +12,7 @@ use futures::{
     TryFutureExt as _,
     future::{Either, MapOk, Ready, ready},
 };
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::Principal,
 };

@@ -4,7 +4,7 @@ use std::{io, sync::Arc, time::Duration};
 
 use futures::Stream;
 use hyper_util::rt::TokioIo;
-use jaco_api::pb::{
+use jaco_model::pb::{
     self, audit_server::AuditServer, backup_schedule_server::BackupScheduleServer,
     backups_server::BackupsServer, certs_server::CertsServer, cluster_server::ClusterServer,
     contents_server::ContentsServer, deploy_server::DeployServer,
@@ -20,6 +20,7 @@ use jaco_api::pb::{
     upgrades_server::UpgradesServer, volume_recovery_server::VolumeRecoveryServer,
     volume_transfers_server::VolumeTransfersServer, watch_server::WatchServer,
 };
+use jaco_raft::raft::PeerServer;
 use tokio::{
     io::{AsyncRead, AsyncWrite, DuplexStream},
     sync::mpsc,
@@ -34,19 +35,16 @@ use super::{
     connection::duplex,
     gate::{AuthGateLayer, Delegation},
 };
-use crate::{
-    raft::PeerServer,
-    rpc::{
-        Api,
-        access::{audit, token},
-        backups::{self, schedule},
-        certificates, cluster, deployments, edge, exec,
-        files::{self, contents},
-        images::{self, registries},
-        logs, monitoring, networks,
-        nodes::{self, join},
-        relay, repos, routes, status, tasks, updates, upgrades, volumes,
-    },
+use crate::rpc::{
+    Api,
+    access::{audit, token},
+    backups::{self, schedule},
+    certificates, cluster, deployments, edge, exec,
+    files::{self, contents},
+    images::{self, registries},
+    logs, monitoring, networks,
+    nodes::{self, join},
+    relay, repos, routes, status, tasks, updates, upgrades, volumes,
 };
 
 /// Maximum size of a request: a manifest with its compose file.

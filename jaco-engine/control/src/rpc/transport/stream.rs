@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use futures::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
-use jaco_api::error::{ApiError, ErrorCode};
+use jaco_model::error::{ApiError, ErrorCode};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status};

@@ -5,7 +5,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
@@ -14,6 +14,7 @@ use jaco_api::{
     },
     pb,
 };
+use jaco_state::{command::RecordBackupChange, state::State};
 use tokio::time::timeout;
 
 use super::data::{BackupListQuery, VolumeData, reach_volume_data};
@@ -22,9 +23,7 @@ use crate::{
         BackupHistory, VisibleDeployments, find_current_data, list_last_backed_up, may_read_backup,
         permit_change, permit_purge, require_lineages,
     },
-    command::RecordBackupChange,
     rpc::{Api, nodes::ask::with_time_limit},
-    state::State,
 };
 
 /// The time in which a node has reached a store, or has given up.

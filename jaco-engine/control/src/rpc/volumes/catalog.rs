@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorSubcode},
     model::{
         BackupTarget, DeploymentName, Feature, NodeName, Principal, Timestamp, VolumeBackup,
         VolumeBackupList,
     },
 };
+use jaco_state::state::State;
 
 use super::backups::{BackupSubject, identify, read_reachable_repositories};
 use crate::{
@@ -17,7 +18,6 @@ use crate::{
         permit_volumes,
     },
     rpc::Api,
-    state::State,
 };
 
 /// Selects a backup of a volume, by default the newest.

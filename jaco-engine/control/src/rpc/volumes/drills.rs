@@ -4,12 +4,21 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::FutureExt as _;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         Actor, Availability, DeploymentName, DeploymentState, DrillResult, DrillStage, Health,
         Identity, NodeId, NodeName, Principal, Role, TransferPhase, VolumeRef, VolumeTransfer,
     },
+};
+use jaco_state::{
+    command::{
+        AdvanceTransfer, Command, DeleteDeployment, Outcome, PurgeVolumes, StartTransfer,
+        TransferEvent, UpdateMode,
+    },
+    scheduler::transfers::{rank_targets, refuse_target},
+    state::State,
+    summary,
 };
 use tokio::time::{Instant, sleep, timeout};
 
@@ -19,14 +28,7 @@ use super::{
 };
 use crate::{
     admission::{DrillCopy, RestoreSelection, TransferPlanner, describe_drill},
-    command::{
-        AdvanceTransfer, Command, DeleteDeployment, Outcome, PurgeVolumes, StartTransfer,
-        TransferEvent, UpdateMode,
-    },
     rpc::{Api, Membership},
-    scheduler::transfers::{rank_targets, refuse_target},
-    state::State,
-    summary,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

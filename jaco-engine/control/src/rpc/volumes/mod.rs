@@ -14,22 +14,22 @@ pub(super) mod transfers;
 
 use std::sync::Arc;
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         DeletionCause, Feature, Node, NodeId, PortSummary, Principal, VolumeDetails, VolumeState,
     },
     pb::{self, resources_server},
 };
-use tonic::{Request, Response, Status};
-
-use super::{Api, Membership, nodes, transport::gate::caller};
-use crate::{
-    admission::{self, Inventories, NodeInventory, VisibleDeployments, VolumeQuery},
+use jaco_state::{
     command::Command,
     state::{State, VolumeRecord},
     summary,
 };
+use tonic::{Request, Response, Status};
+
+use super::{Api, Membership, nodes, transport::gate::caller};
+use crate::admission::{self, Inventories, NodeInventory, VisibleDeployments, VolumeQuery};
 
 /// Volumes and published ports of deployments.
 pub(crate) struct ResourceService(pub(crate) Arc<Api>);

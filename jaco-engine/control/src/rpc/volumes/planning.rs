@@ -2,20 +2,18 @@
 
 use std::num::NonZeroU32;
 
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{Node, TransferKind, VolumeTransfer},
     pb,
 };
+use jaco_state::state::VolumeRecord;
 
 use super::{data::reach_volume_data, transfers::TransferService};
-use crate::{
-    admission::{
-        NodeOption, TransferPlanner, check_transfer_options, permit_unlimited, permit_volumes,
-        require_lineages,
-    },
-    state::VolumeRecord,
+use crate::admission::{
+    NodeOption, TransferPlanner, check_transfer_options, permit_unlimited, permit_volumes,
+    require_lineages,
 };
 
 fn refuse_volumes() -> ApiError {

@@ -2,11 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::VolumeTransfer,
     pb::{self, transfer_progress_server::TransferProgress},
 };
+use jaco_raft::watch::StateWatch;
+use jaco_state::state::State;
 use tonic::{Request, Response, Status};
 
 use super::transfers::{TransferService, add_progress, is_visible};
@@ -19,8 +21,6 @@ use crate::{
             stream::{Answers, Gone, StreamClient, answers},
         },
     },
-    state::State,
-    watch::StateWatch,
 };
 
 /// The time between two updates while a transfer stays in its phase.

@@ -1,10 +1,15 @@
 //! `jaco.v1.Protection`.
 
 use futures::future::join_all;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{BackupTarget, DeploymentName, Exposure, Feature, Principal},
     pb::{self, protection_server::Protection},
+};
+use jaco_state::{
+    command::{Command, UpdateMode},
+    scheduler::drills::list_drillable,
+    state::State,
 };
 use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
@@ -17,10 +22,7 @@ use super::{
 use crate::{
     admission::{VisibleDeployments, permit_change, permit_unlimited, require_feature},
     backup::{exposure::assess_cluster, schedule},
-    command::{Command, UpdateMode},
     rpc::{nodes::ask::with_time_limit, transport::gate::caller},
-    scheduler::drills::list_drillable,
-    state::State,
 };
 
 #[tonic::async_trait]

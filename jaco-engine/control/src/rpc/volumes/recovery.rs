@@ -1,17 +1,17 @@
 //! `jaco.v1.VolumeRecovery`.
 
-use jaco_api::{
+use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{DeletionCause, DeploymentName, Feature, Principal, VolumeBackup},
     pb::{self, volume_recovery_server::VolumeRecovery, volume_transfers_server::VolumeTransfers},
 };
+use jaco_state::command::{Command, Outcome, PurgeVolumes};
 use tonic::{Request, Response, Status};
 
 use super::{backups, find_optional, submit_for_nodes, transfers::TransferService};
 use crate::{
     admission,
-    command::{Command, Outcome, PurgeVolumes},
     rpc::{Membership, transport::gate::caller},
 };
 

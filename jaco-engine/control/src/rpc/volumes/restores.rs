@@ -1,19 +1,17 @@
 //! Plans the restore of a volume, or of a whole application, from the backups that exist.
 
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{DeploymentName, Feature, Timestamp, TransferKind, VolumeRef, VolumeTransfer},
     pb,
 };
+use jaco_state::state::State;
 
 use super::{
     catalog::{BackupCatalog, BackupQuery, ChosenBackup},
     transfers::TransferService,
 };
-use crate::{
-    admission::{RestoreSelection, TransferPlanner, permit_change, require_feature},
-    state::State,
-};
+use crate::admission::{RestoreSelection, TransferPlanner, permit_change, require_feature};
 
 /// A restore whose volumes are being chosen.
 #[derive(Default)]

@@ -3,14 +3,19 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{TryStreamExt as _, future::join_all};
-use jaco_api::{
+use jaco_manifest::Diagnostic;
+use jaco_model::{
     error::{ApiError, ErrorSubcode},
-    manifest::Diagnostic,
     model::{
         AuditType, CopyRole, DeletionCause, Principal, Timestamp, TransferKind, TransferPhase,
         VolumeCopy, VolumeRef, VolumeTransfer,
     },
     pb::{self, volume_transfers_server::VolumeTransfers},
+};
+use jaco_state::{
+    command::{AdvanceTransfer, Command, RecordAudit, RemoveCopy, StartTransfer, TransferEvent},
+    state::State,
+    summary,
 };
 use tonic::{Request, Response, Status, Streaming};
 
@@ -25,14 +30,11 @@ use crate::{
         TransferPlanner, VisibleDeployments, find_copied, permit_unlimited, permit_volumes,
         review_transfer,
     },
-    command::{AdvanceTransfer, Command, RecordAudit, RemoveCopy, StartTransfer, TransferEvent},
     rpc::{
         Api, Membership,
         deployments::apply::AllowedHazards,
         transport::{gate::caller, stream::Answers},
     },
-    state::State,
-    summary,
 };
 
 /// The time for which a response waits for a node to report the progress of a transfer.

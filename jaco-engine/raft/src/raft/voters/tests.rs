@@ -72,7 +72,7 @@ fn what_has_left_the_state_leaves_the_group() {
 }
 
 fn leaving(nodes: u64, who: u64) -> State {
-    use crate::command::{Command, SetAvailability};
+    use jaco_state::command::{Command, SetAvailability};
     let mut s = Scenario::new().with_nodes(nodes);
     s.run(Command::SetAvailability(SetAvailability {
         node: NodeId(who),
@@ -148,7 +148,7 @@ fn voters_follow_the_number_of_nodes_up_and_down() {
 
 /// Returns a state in which nodes 1 and 2 have not joined since the cluster was restored on node 3.
 fn restored(former: State) -> State {
-    let mut cluster = crate::state::Cluster::clone(former.cluster().unwrap());
+    let mut cluster = jaco_state::state::Cluster::clone(former.cluster().unwrap());
     cluster.incarnation = 2;
     with_cluster(former, cluster)
 }

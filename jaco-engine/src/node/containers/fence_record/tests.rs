@@ -1,4 +1,4 @@
-use jaco_api::model::Timestamp;
+use jaco_model::model::Timestamp;
 use jaco_runtime::{
     container::ContainerRequest,
     testing::{FakeRuntime, sample},

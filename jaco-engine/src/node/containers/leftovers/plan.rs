@@ -5,13 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::model::{
+use jaco_model::model::{
     Intent, NetworkSpec, NodeId, Observation, Reason, Replica, ReplicaId, ReplicaReport,
     ReplicaState,
 };
 use jaco_runtime::container::{ContainerSummary, Network, label};
-
-use crate::state::State;
+use jaco_state::state::State;
 
 /// Returns the networks whose block of addresses does not belong to them on this node. The cluster may have assigned the
 /// block to another network, also on another node.

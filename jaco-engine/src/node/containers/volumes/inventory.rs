@@ -3,18 +3,17 @@
 use std::{fs, path::Path, sync::Arc};
 
 use futures::future::join_all;
-use jaco_api::model::{DeploymentName, FILE_VOLUME_PREFIX};
+use jaco_control::{
+    admission::{ForeignContainer, FoundVolume, NodeInventory, VolumeCreator, VolumeQuery},
+    contents::ContentStore,
+    rpc::{Membership, VolumeData},
+};
+use jaco_model::model::{DeploymentName, FILE_VOLUME_PREFIX};
 use jaco_runtime::{
     container::{ContainerMounts, ContainerRuntime, EngineVolume, Labels, RuntimeError, label},
     reconcile::VolumeFiles,
 };
-
-use crate::{
-    admission::{ForeignContainer, FoundVolume, NodeInventory, VolumeCreator, VolumeQuery},
-    contents::ContentStore,
-    rpc::{Membership, VolumeData},
-    state::{State, is_host_path},
-};
+use jaco_state::state::{State, is_host_path};
 
 /// The label with the project of a container or a volume of Docker Compose.
 const COMPOSE_PROJECT: &str = "com.docker.compose.project";

@@ -9,16 +9,15 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{Actor, Feature, Intent, PATH_VOLUME_PREFIX, ReplicaId};
+use jaco_control::rpc::Membership;
+use jaco_model::model::{Actor, Feature, Intent, PATH_VOLUME_PREFIX, ReplicaId};
+use jaco_raft::retry::Backoff;
 use jaco_runtime::reconcile::MountedVolumes;
-use tokio::sync::watch;
-
-use crate::{
+use jaco_state::{
     command::{Command, NoteVolumes},
-    retry::Backoff,
-    rpc::Membership,
     state::State,
 };
+use tokio::sync::watch;
 
 /// Submits the volumes that the state does not contain yet, until the state machine or the runtime agent stops.
 pub(crate) async fn report_volumes(

@@ -7,21 +7,21 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{
+use jaco_control::admission::{VolumeCreator, VolumeQuery, open_definition, pinned_host_paths};
+use jaco_model::model::{
     Actor, AssignedVolumes, Assignment, DeploymentName, FILE_VOLUME_PREFIX, Feature, Report,
     unnamed_file_path,
 };
+use jaco_raft::retry::Backoff;
 use jaco_runtime::container::RuntimeError;
+use jaco_state::{
+    assignment::volumes_to_remove,
+    command::{Command, RecordVolumes},
+    state::{State, VolumeRecord, host_path_name, is_host_path},
+};
 use tokio::sync::watch;
 
 use super::inventory::{NodeVolumes, has_random_name};
-use crate::{
-    admission::{VolumeCreator, VolumeQuery, open_definition, pinned_host_paths},
-    assignment::volumes_to_remove,
-    command::{Command, RecordVolumes},
-    retry::Backoff,
-    state::{State, VolumeRecord, host_path_name, is_host_path},
-};
 
 /// Time between two checks for writes to sent files, and between two attempts to remove a volume.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, path::Path};
 
 use async_trait::async_trait;
-use jaco_api::model::{RegistryBuild, RegistryPath};
 use jaco_control::updates::{LookupFailure, TagLookup};
+use jaco_model::model::{RegistryBuild, RegistryPath};
 use jaco_registry::{DOCKER_CERTIFICATES, RegistryError, TagReader};
 
 use super::EngineTags;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use jaco_api::model::{RegistryBuild, RegistryPath};
 use jaco_control::updates::{LookupFailure, TagLookup};
+use jaco_model::model::{RegistryBuild, RegistryPath};
 use jaco_runtime::{ContainerRuntime, RuntimeError, container::Credential};
 
 use super::ClusterLogins;

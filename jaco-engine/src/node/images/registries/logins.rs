@@ -3,19 +3,18 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use jaco_api::model::{NamedFile, RegistryPath, Timestamp};
+use jaco_model::model::{NamedFile, RegistryPath, Timestamp};
+use jaco_raft::watch::StateWatch;
 use jaco_runtime::{
     RuntimeError,
     container::{Credential, Credentials, PullLogin},
 };
-use tokio::sync::watch;
-
-use crate::{
+use jaco_state::{
     registry_login::{LoginSecret, logins},
     seal::Keyring,
     state::State,
-    watch::StateWatch,
 };
+use tokio::sync::watch;
 
 /// Describes a pull with a login.
 const WITH_LOGIN: &str = "with the cluster's credentials; `jaco registry login` replaces them";

@@ -2,21 +2,21 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::model::{Principal, Role};
+use jaco_control::admission::{delete_login, set_login};
+use jaco_model::model::{Principal, Role};
+use jaco_raft::watch;
 use jaco_runtime::{
     RuntimeError,
     container::{Credential, Credentials as _},
 };
-
-use super::ClusterLogins;
-use crate::{
-    admission::{delete_login, set_login},
+use jaco_state::{
     command::{Command, SetSetting},
     registry_login::LoginSecret,
     seal::Keyring,
-    testing::world::World,
-    watch,
 };
+
+use super::ClusterLogins;
+use crate::testing::world::World;
 
 fn admin() -> Principal {
     let identity = "ci".parse().unwrap();

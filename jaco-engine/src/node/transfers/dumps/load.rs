@@ -6,7 +6,8 @@
 use std::io;
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use jaco_api::{
+use jaco_control::{admission::starts_database, rpc::VolumeChunks};
+use jaco_model::{
     error::{ApiError, ErrorSubcode},
     model::{Hook, VolumeBackup, VolumeTransfer, transferred_volume_name},
 };
@@ -18,16 +19,12 @@ use super::{
     scripts,
     writer::WritingService,
 };
-use crate::{
-    admission::starts_database,
-    node::transfers::{
-        NodeTransfers,
-        error::TransferError,
-        files::{BlockingStream, FileWorker},
-        operation::{RestorePart, RestorePlan},
-        recovery::ByteCounter,
-    },
-    rpc::VolumeChunks,
+use crate::node::transfers::{
+    NodeTransfers,
+    error::TransferError,
+    files::{BlockingStream, FileWorker},
+    operation::{RestorePart, RestorePlan},
+    recovery::ByteCounter,
 };
 
 /// The way in which a dump becomes files.

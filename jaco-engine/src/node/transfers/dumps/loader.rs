@@ -6,7 +6,8 @@
 use std::{fs, path::Path, sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use jaco_api::model::{
+use jaco_control::rpc::{VolumeChunks, fetch_content};
+use jaco_model::model::{
     ContainerSpec, ExecCommand, Healthcheck, Hook, Mount, MountSource, TransferPhase,
     VolumeTransfer, transferred_volume_name,
 };
@@ -14,6 +15,7 @@ use jaco_runtime::{
     container::{ContainerLogQuery, ContainerRequest, Exec, Labels, RuntimeError, VolumeRequest},
     reconcile::{KnownSecrets, OutputTail},
 };
+use jaco_state::assignment::gather_files;
 use jaco_volumes::Mirror;
 use tokio::{
     io::AsyncWriteExt as _,
@@ -21,15 +23,11 @@ use tokio::{
 };
 
 use super::{SILENCE_TIMEOUT, load::LoadJob, writer::WritingService};
-use crate::{
-    assignment::gather_files,
-    node::{
-        containers::documents::OpenedDocuments,
-        transfers::{
-            NodeTransfers, error::TransferError, files::FileWorker, store::locate_data_in_copy,
-        },
+use crate::node::{
+    containers::documents::OpenedDocuments,
+    transfers::{
+        NodeTransfers, error::TransferError, files::FileWorker, store::locate_data_in_copy,
     },
-    rpc::{VolumeChunks, fetch_content},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -15,7 +15,11 @@ use std::{
 };
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use jaco_api::{
+use jaco_control::rpc::{
+    CommandOutput, RunningCommand, VolumeChunks, VolumeStreamItem, interrupt_chunks,
+    reach_volume_data, require_end,
+};
+use jaco_model::{
     error::ApiError,
     model::{DumpPreset, Hook, VolumeBackup, VolumeTransfer},
 };
@@ -25,10 +29,6 @@ use tokio_util::{io::StreamReader, sync::CancellationToken};
 
 use self::writer::WritingService;
 use super::{NodeTransfers, error::TransferError, files::BlockingStream, streams::stream_output};
-use crate::rpc::{
-    CommandOutput, RunningCommand, VolumeChunks, VolumeStreamItem, interrupt_chunks,
-    reach_volume_data, require_end,
-};
 
 /// A command that writes nothing for this time is hanging.
 const SILENCE_TIMEOUT: Duration = Duration::from_mins(30);

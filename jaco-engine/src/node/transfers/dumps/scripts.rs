@@ -2,7 +2,7 @@
 //!
 //! They are shell scripts, because only the container has the database's own tools.
 
-use jaco_api::model::{ContainerSpec, DumpPreset, Hook};
+use jaco_model::model::{ContainerSpec, DumpPreset, Hook};
 
 use super::{format::DumpFormat, writer::WritingService};
 

@@ -1,15 +1,13 @@
 //! Finds the service whose container dumps a volume, and loads that dump again.
 
-use jaco_api::model::{
+use jaco_control::admission::open_definition;
+use jaco_model::model::{
     ContainerLabels, ContainerSpec, DeploymentName, Hook, Mode, Mount, MountSource,
     ServiceDefinition, ServiceName, VolumeRef, volume_location,
 };
+use jaco_state::state::is_host_path;
 
-use crate::{
-    admission::open_definition,
-    node::transfers::{NodeTransfers, error::TransferError},
-    state::is_host_path,
-};
+use crate::node::transfers::{NodeTransfers, error::TransferError};
 
 /// A service that writes to a volume, as its active revision defines it.
 pub(super) struct WritingService {

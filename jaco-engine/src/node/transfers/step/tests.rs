@@ -1,4 +1,4 @@
-use jaco_api::model::TransferKind::{self, *};
+use jaco_model::model::TransferKind::{self, *};
 
 use super::{
     TransferPhase::*,

@@ -1,11 +1,11 @@
 use std::time::{Duration, SystemTime};
 
-use jaco_api::model::TransferKind;
+use jaco_model::model::TransferKind;
+use jaco_state::command::{DeleteDeployment, Outcome, RecordVolumes, RemoveCopy, StartTransfer};
 use tempfile::TempDir;
 
 use super::*;
 use crate::{
-    command::{DeleteDeployment, Outcome, RecordVolumes, RemoveCopy, StartTransfer},
     node::transfers::test_rows,
     testing::world::{World, name, stateful},
 };

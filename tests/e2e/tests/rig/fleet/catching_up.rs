@@ -4,8 +4,8 @@ use std::{fs, time::Instant};
 
 use jaco_client::{Client, IssueToken, model::Role};
 use jaco_e2e::{Fleet, Outcome, times};
-use jaco_engine::raft::{DiskStorage, RaftStorage as _};
 use jaco_harness::Timeout;
+use jaco_raft::raft::{DiskStorage, RaftStorage as _};
 use serde_json::Value;
 
 use crate::stacks::{many, named};

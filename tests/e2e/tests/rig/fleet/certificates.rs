@@ -9,12 +9,12 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use jaco_api::model::Timestamp;
 use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::{
     Authority, AuthorityOptions, HttpsResponse, Refusal, RefusingAcmeServer, Stack, Timeout,
     https_get,
 };
+use jaco_model::model::Timestamp;
 use serde_json::Value;
 
 use super::clients;

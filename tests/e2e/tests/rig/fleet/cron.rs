@@ -4,9 +4,9 @@
 
 use std::{collections::BTreeMap, time::SystemTime};
 
-use jaco_api::model::Timestamp;
 use jaco_e2e::{Fleet, Outcome, times};
 use jaco_harness::{Container, ContainerEvent, EventKind, Timeline, Timeout, until};
+use jaco_model::model::Timestamp;
 
 use crate::stacks::shell;
 

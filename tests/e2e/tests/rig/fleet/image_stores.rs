@@ -153,7 +153,7 @@ impl Layout<'_> {
     fn add(&self, kind: &str, bytes: impl AsRef<[u8]>) -> Outcome<Value> {
         let bytes = bytes.as_ref();
         let blobs = self.0.join("blobs/sha256");
-        let digest = jaco_api::model::Digest::of(bytes);
+        let digest = jaco_model::model::Digest::of(bytes);
         fs::create_dir_all(&blobs)?;
         fs::write(blobs.join(digest.to_string()), bytes)?;
         Ok(

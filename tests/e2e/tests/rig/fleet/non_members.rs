@@ -3,11 +3,11 @@
 use std::{fs, io, path::Path, sync::Arc, time::Duration};
 
 use hyper_util::rt::TokioIo;
-use jaco_api::pb::{
+use jaco_e2e::{Fleet, Outcome};
+use jaco_model::pb::{
     ProposeRequest, RaftMessage, ReadIndexRequest, internal_client::InternalClient,
     raft_client::RaftClient,
 };
-use jaco_e2e::{Fleet, Outcome};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, SanType};
 use rustls::{AlertDescription, ClientConfig, RootCertStore, crypto::aws_lc_rs};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject as _};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::model::{DeploymentName, DrillStage, VolumeTransfer};
 use jaco_client::{DeploymentRestoreOptions, Error};
+use jaco_model::model::{DeploymentName, DrillStage, VolumeTransfer};
 
 use super::{Attempt, Checked, Operator};
 use crate::{invariants::Violation, ledger::files::Write};
@@ -57,7 +57,7 @@ impl Operator {
         self.note(format_args!("drill"));
         let started = self.site.client().start_drills(&[]).await;
         if self.accept(started).is_some() && self.faults == 0 {
-            let has_ended = |drill: &jaco_api::model::Drill| drill.stage == DrillStage::Ended;
+            let has_ended = |drill: &jaco_model::model::Drill| drill.stage == DrillStage::Ended;
             self.wait_until(|own| own.site.state().drills().all(has_ended)).await?;
         }
         Ok(Attempt::Made)

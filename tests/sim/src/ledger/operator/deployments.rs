@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use jaco_api::model::{CopyRole, DeploymentName, Hazard, Intent};
 use jaco_client::{Error, Manifest};
+use jaco_model::model::{CopyRole, DeploymentName, Hazard, Intent};
 
 use super::{Attempt, Checked, Operator};
 use crate::{

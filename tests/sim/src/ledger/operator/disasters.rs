@@ -1,6 +1,6 @@
 //! Destroys hosts, recovers as the manual says, and checks the result against the exposure.
 
-use jaco_api::model::RecoverySource;
+use jaco_model::model::RecoverySource;
 
 use super::{
     Attempt, Checked, Operator, TICK,

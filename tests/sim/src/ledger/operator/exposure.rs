@@ -3,7 +3,7 @@
 //! No host is destroyed for that: the files on the other hosts and on the file server are all that
 //! would be left.
 
-use jaco_api::model::{NodeName, RecoveryPoint, VolumeBackup, VolumeRef};
+use jaco_model::model::{NodeName, RecoveryPoint, VolumeBackup, VolumeRef};
 
 use super::{Checked, Operator};
 use crate::{

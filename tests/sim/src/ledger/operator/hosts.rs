@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use jaco_api::model::{Availability, CopyRole, NodeName, VolumeDetails, VolumeState};
 use jaco_client::EvacuateOptions;
 use jaco_engine::testing::cluster::host_name;
+use jaco_model::model::{Availability, CopyRole, NodeName, VolumeDetails, VolumeState};
 use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
 use rand::RngExt as _;
 

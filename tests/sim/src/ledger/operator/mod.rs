@@ -11,8 +11,8 @@ mod writers;
 
 use std::{fmt, time::Duration};
 
-use jaco_api::model::{Timestamp, VolumeDetails};
 use jaco_backup::RecoveryKey;
+use jaco_model::model::{Timestamp, VolumeDetails};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IteratorRandom as _};
 use tokio::time::{sleep, timeout};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use jaco_api::model::{CopyId, CopyRole, Hazard, VolumeBackup};
 use jaco_client::{Error, RestoreOptions, StartedTransfer, UndeleteOptions};
+use jaco_model::model::{CopyId, CopyRole, Hazard, VolumeBackup};
 
 use super::{Attempt, Checked, Operator};
 use crate::ledger::files;

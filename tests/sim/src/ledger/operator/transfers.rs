@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::stream;
-use jaco_api::model::{
-    CopyRole, Hazard, TransferKind, TransferPhase, VolumeDetails, VolumeState, VolumeTransfer,
-};
 use jaco_client::{
     CloneOptions, Error, ForgetVolumeOptions, ImportOptions, MoveOptions, PromoteOptions,
     RestoreOptions, StartedTransfer, StatusQuery, VolumeBackupOptions,
+};
+use jaco_model::model::{
+    CopyRole, Hazard, TransferKind, TransferPhase, VolumeDetails, VolumeState, VolumeTransfer,
 };
 use rand::RngExt as _;
 

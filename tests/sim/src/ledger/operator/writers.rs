@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, path::PathBuf};
 
-use jaco_api::model::MountSource;
+use jaco_model::model::MountSource;
 use jaco_runtime::container::{ContainerStatus, label};
 
 use super::{Checked, Operator};

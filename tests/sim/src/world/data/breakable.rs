@@ -7,13 +7,13 @@ use std::{
 };
 
 use async_trait::async_trait;
-use jaco_api::{
-    error::{ApiError, ErrorCode},
-    model::{BackupChange, VolumeBackup, VolumeBackupList, VolumeTransfer},
-};
-use jaco_engine::rpc::{
+use jaco_control::rpc::{
     BackupListQuery, ProposedTarget, ReportedProgress, TransferEstimate, VolumeChunks, VolumeData,
     interrupt_chunks,
+};
+use jaco_model::{
+    error::{ApiError, ErrorCode},
+    model::{BackupChange, VolumeBackup, VolumeBackupList, VolumeTransfer},
 };
 
 use crate::world::streams::Streams;

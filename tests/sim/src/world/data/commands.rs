@@ -5,8 +5,9 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use jaco_api::model::{Availability, DeploymentPhase};
-use jaco_engine::{state::State, testing::cluster::host_name};
+use jaco_engine::testing::cluster::host_name;
+use jaco_model::model::{Availability, DeploymentPhase};
+use jaco_state::state::State;
 
 use crate::{
     scenario::{Deployment, Layout, Operation},

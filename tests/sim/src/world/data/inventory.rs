@@ -7,18 +7,18 @@ use std::{
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use jaco_api::{
-    error::{ApiError, ErrorCode},
-    model::{ClusterId, ExecCommand, PathInfo, ReplicaId},
-};
-use jaco_engine::{
+use jaco_control::{
     admission::{NodeInventory, VolumeQuery},
     contents::ContentStore,
-    node::NodeRepos,
     rpc::{
         Archive, CommandInput, Containers, Duplex, IncomingArchive, Measurement, OwnImages,
         RunningCommand, VolumeData,
     },
+};
+use jaco_engine::node::NodeRepos;
+use jaco_model::{
+    error::{ApiError, ErrorCode},
+    model::{ClusterId, ExecCommand, PathInfo, ReplicaId},
 };
 
 /// The volumes and the files of manifests of a member.

@@ -2,14 +2,12 @@
 
 use std::cell::RefCell;
 
-use jaco_api::{
-    manifest::{
-        ClientPath, Diagnostic, FileProblem, Files, ManifestFile, PackProblem, ResolveOptions,
-        Source, resolve_with,
-    },
-    model::Digest,
-};
 use jaco_client::Apply;
+use jaco_manifest::{
+    ClientPath, Diagnostic, FileProblem, Files, ManifestFile, PackProblem, ResolveOptions, Source,
+    resolve_with,
+};
+use jaco_model::model::Digest;
 use jaco_runtime::container::Container;
 
 use crate::{

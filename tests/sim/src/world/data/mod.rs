@@ -8,7 +8,7 @@ pub mod manifest;
 pub(super) mod operate;
 pub mod tokens;
 
-use jaco_api::model::{NodeName, volume_location};
+use jaco_model::model::{NodeName, volume_location};
 use jaco_runtime::container::{ContainerRuntime as _, VolumeRequest};
 
 use super::World;

@@ -1,10 +1,8 @@
 //! Carries out the operations on data through a node's API.
 
-use jaco_api::{
-    manifest::ResolveOptions,
-    model::{Digest, Hazard, VolumeDetails, VolumeKind, VolumeState},
-};
 use jaco_client::{Error, ForgetVolumeOptions, RemoveVolumeOptions};
+use jaco_manifest::ResolveOptions;
+use jaco_model::model::{Digest, Hazard, VolumeDetails, VolumeKind, VolumeState};
 
 use super::manifest::resolve;
 use crate::{

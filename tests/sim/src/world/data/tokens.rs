@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use jaco_api::model::MountSource;
+use jaco_model::model::MountSource;
 use jaco_runtime::{container::Container, testing::FakeRuntime};
 
 use super::manifest::definition_of;

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use jaco_api::model::{RunFate, Timestamp};
+use jaco_model::model::{RunFate, Timestamp};
 use jaco_runtime::container::label;
 use jaco_sim::{
     scenario::{Deployment, Recipe},

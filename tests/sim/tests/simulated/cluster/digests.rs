@@ -2,12 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_api::model::{Actor, ProblemKind};
-use jaco_engine::{
-    raft::{RaftStorage as _, RaftTiming},
-    state::snapshot,
-};
+use jaco_model::model::{Actor, ProblemKind};
+use jaco_raft::raft::{RaftStorage as _, RaftTiming};
 use jaco_sim::scenario::Deployment;
+use jaco_state::state::snapshot;
 use tokio::time::sleep;
 
 use crate::cluster::support::{Sim, audit_command, write};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use jaco_client::Apply;
-use jaco_engine::assignment::served_frontends;
+use jaco_state::assignment::served_frontends;
 use tokio::time::Instant;
 
 use crate::cluster::support::Sim;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use jaco_api::{error::ErrorCode, model::AuditKind};
+use jaco_model::{error::ErrorCode, model::AuditKind};
 
 use crate::cluster::support::Sim;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use jaco_api::model::{Actor, NodeId, RaftRole};
+use jaco_model::model::{Actor, NodeId, RaftRole};
 
 use crate::cluster::support::{Sim, audit_command};
 

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use jaco_api::{error::ErrorCode, model::NodeStatus};
 use jaco_client::StatusQuery;
+use jaco_model::{error::ErrorCode, model::NodeStatus};
 use jaco_sim::scenario::Deployment;
 use tokio::time::Instant;
 

@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeSet, fs, path::Path, time::Duration};
 
-use jaco_api::model::TransferPhase;
 use jaco_client::{Apply, MoveOptions};
 use jaco_engine::testing::cluster::host_name;
+use jaco_model::model::TransferPhase;
 use jaco_runtime::{container::RuntimeError, testing::Op};
 use jaco_sim::{run::scratch, world::streams::Streams};
 use tokio::time::{Instant, sleep};

@@ -6,21 +6,21 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{
+use jaco_engine::testing::{Cluster, Host};
+use jaco_model::{
     error::ErrorCode,
     model::{Actor, AuditKind, NodeStatus},
 };
-use jaco_engine::{
-    command::{Command, RecordAudit},
-    raft::voters::voters_of,
-    state::{State, snapshot},
-    testing::{Cluster, Host},
-};
+use jaco_raft::raft::voters::voters_of;
 use jaco_sim::{
     run::scratch,
     runner::lower_priority,
     scenario::{Deployment, Recipe},
     world::manifest::manifest,
+};
+use jaco_state::{
+    command::{Command, RecordAudit},
+    state::{State, snapshot},
 };
 use tokio::time::Instant;
 

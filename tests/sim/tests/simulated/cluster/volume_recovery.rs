@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeSet, fs, time::Duration};
 
-use jaco_api::model::{CopyRole, Span, TransferKind};
 use jaco_client::{PromoteOptions, RestoreOptions, VolumeBackupOptions};
 use jaco_engine::testing::cluster::host_name;
+use jaco_model::model::{CopyRole, Span, TransferKind};
 use jaco_runtime::container::ContainerStatus;
 use jaco_sim::{run::scratch, world::streams::Streams};
 use tokio::time::{Instant, sleep};

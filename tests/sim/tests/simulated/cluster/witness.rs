@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use jaco_api::model::{Availability, NodeStatus};
 use jaco_client::Apply;
 use jaco_engine::testing::{Cluster, cluster::host_name};
+use jaco_model::model::{Availability, NodeStatus};
 use jaco_sim::run::scratch;
 use tokio::time::sleep;
 

@@ -1,10 +1,10 @@
 //! Tests what the cluster reports where features meet, and what its rollouts wait for.
 
-use jaco_api::model::{
+use jaco_client::{ErrorCode, Manifest, MoveOptions};
+use jaco_model::model::{
     ClusterProblem, NotificationChannel, NotificationKind, OperatorAction, ProblemKind, Replica,
     ReplicaState,
 };
-use jaco_client::{ErrorCode, Manifest, MoveOptions};
 use jaco_runtime::container::Labels;
 
 use super::*;

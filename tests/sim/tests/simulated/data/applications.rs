@@ -1,7 +1,7 @@
 //! Tests restores of whole applications, also after the loss of all hosts.
 
-use jaco_api::model::BackupTarget;
 use jaco_client::{DeploymentRestoreOptions, ErrorCode, ProtectOptions};
+use jaco_model::model::BackupTarget;
 
 use super::*;
 

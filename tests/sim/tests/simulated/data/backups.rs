@@ -237,7 +237,7 @@ async fn the_node_with_the_newest_backup_leaves_once_there_is_another() {
     let refusal = shop.client().remove_node(&node, false).await.unwrap_err();
     assert!(refusal.to_string().contains("newest backups of shop/data"), "{refusal}");
 
-    let draining = jaco_api::model::Availability::Draining;
+    let draining = jaco_model::model::Availability::Draining;
     shop.client().set_availability(&node, draining, false).await.unwrap();
     assert_ne!(shop.back_up("shop/data").await.node.as_ref(), Some(&node));
     shop.client().remove_node(&node, false).await.unwrap();

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use jaco_api::model::{ContainerSpec, Mount, ProblemKind};
 use jaco_client::MoveOptions;
+use jaco_model::model::{ContainerSpec, Mount, ProblemKind};
 use jaco_runtime::{
     RuntimeError,
     container::{ContainerRequest, ContainerRuntime as _, VolumeRequest},

@@ -1,6 +1,6 @@
 //! Tests drills: what fails them, and that they leave production alone.
 
-use jaco_api::model::{Availability, Drill, DrillResult, DrillStage};
+use jaco_model::model::{Availability, Drill, DrillResult, DrillStage};
 use jaco_runtime::container::Container;
 
 use super::*;

@@ -1,11 +1,11 @@
 //! Tests what the cluster says about the loss of hosts, and the backups that it takes because of it.
 
-use jaco_api::model::{
+use jaco_client::{ErrorCode, MoveOptions, ProtectOptions};
+use jaco_engine::node::MountTable;
+use jaco_model::model::{
     Availability, BackupTarget, CopyRole, ExpectedLoss, ProtectionLimit, ProtectionStep,
     RecoverySource, VolumeExposure,
 };
-use jaco_client::{ErrorCode, MoveOptions, ProtectOptions};
-use jaco_engine::node::MountTable;
 
 use super::*;
 

@@ -1,7 +1,7 @@
 //! Tests which volumes a backup, a restore, a clone and an export take together.
 
-use jaco_api::model::VolumeRef;
 use jaco_client::{CloneOptions, ExportOptions, MoveOptions, PromoteOptions};
+use jaco_model::model::VolumeRef;
 
 use super::*;
 

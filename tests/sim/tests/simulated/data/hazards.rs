@@ -1,7 +1,7 @@
 //! Tests the commands that would corrupt or empty a database.
 
-use jaco_api::model::ReplicaState;
 use jaco_client::MoveOptions;
+use jaco_model::model::ReplicaState;
 
 use super::*;
 

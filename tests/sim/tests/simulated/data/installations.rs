@@ -1,6 +1,6 @@
 //! Tests restores that fail while they give a volume its new data.
 
-use jaco_api::model::TransferPhase;
+use jaco_model::model::TransferPhase;
 
 use super::*;
 

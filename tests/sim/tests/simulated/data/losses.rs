@@ -1,7 +1,7 @@
 //! Tests what is left after a node or a volume is lost, and when a host returns.
 
-use jaco_api::model::{CopyRole, TransferKind};
 use jaco_client::{MoveOptions, PromoteOptions};
+use jaco_model::model::{CopyRole, TransferKind};
 use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
 
 use super::*;

@@ -21,17 +21,18 @@ mod trash;
 use std::{fs, path::PathBuf, time::Duration};
 
 use futures::stream;
-use jaco_api::model::{
-    DeploymentName, Intent, MountSource, NodeName, VolumeBackup, VolumeCopy, VolumeTransfer,
-};
 use jaco_backup::RecoveryKey;
 use jaco_client::{
     Applied, Apply, Client, Error, Hazard, ImportOptions, RestoreOptions, StartedTransfer,
     VolumeBackupOptions, VolumeHandle,
 };
-use jaco_engine::{state::State, testing::cluster::host_name};
+use jaco_engine::testing::cluster::host_name;
+use jaco_model::model::{
+    DeploymentName, Intent, MountSource, NodeName, VolumeBackup, VolumeCopy, VolumeTransfer,
+};
 use jaco_runtime::container::{ContainerStatus, label};
 use jaco_sim::{ledger::Site, world::restore::ClusterBackup};
+use jaco_state::state::State;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::sleep;

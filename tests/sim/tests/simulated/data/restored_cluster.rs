@@ -1,7 +1,7 @@
 //! Tests clusters that are restored from a backup which is older than their data.
 
-use jaco_api::model::{ClusterProblem, OperatorAction, ProblemKind};
 use jaco_client::{MoveOptions, PromoteOptions};
+use jaco_model::model::{ClusterProblem, OperatorAction, ProblemKind};
 use jaco_runtime::{ContainerRuntime as _, container::Labels};
 
 use super::*;

@@ -1,9 +1,9 @@
 //! Tests that no command passes other data off as the volume that was asked for.
 
-use jaco_api::model::VolumeState;
 use jaco_client::{
     ForgetVolumeOptions, MoveOptions, PromoteOptions, RemoveVolumeOptions, UndeleteOptions,
 };
+use jaco_model::model::VolumeState;
 use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
 
 use super::*;

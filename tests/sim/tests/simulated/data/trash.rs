@@ -1,7 +1,7 @@
 //! Tests the trash.
 
-use jaco_api::model::CopyRole;
 use jaco_client::{CloneOptions, ErrorCode, MoveOptions, RemoveVolumeOptions, UndeleteOptions};
+use jaco_model::model::CopyRole;
 
 use super::*;
 

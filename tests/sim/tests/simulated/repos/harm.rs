@@ -1,7 +1,7 @@
 //! Tests the commits that would harm data, or undo an operator's work.
 
-use jaco_api::model::Hazard;
 use jaco_client::Apply;
+use jaco_model::model::Hazard;
 use jaco_runtime::testing::Op;
 
 use super::*;

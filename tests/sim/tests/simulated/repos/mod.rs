@@ -9,8 +9,8 @@ mod updates;
 
 use std::{collections::BTreeSet, time::Duration};
 
-use jaco_api::model::{GitCommit, StackState};
 use jaco_client::{RepoOptions, SyncOptions};
+use jaco_model::model::{GitCommit, StackState};
 use jaco_sim::repos::{RepoSite, named};
 
 /// Simulated time for two polls, and for a problem to be listed.

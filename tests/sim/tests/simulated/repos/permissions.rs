@@ -1,9 +1,9 @@
 //! Tests what a repository may do, and who may configure it.
 
-use jaco_api::model::Role;
 use jaco_client::{Client, ErrorCode, IssueToken};
-use jaco_engine::state::snapshot;
+use jaco_model::model::Role;
 use jaco_sim::repos::URL;
+use jaco_state::state::snapshot;
 
 use super::*;
 

@@ -1,11 +1,11 @@
 //! Tests nine faults that the users of other tools have reported.
 
-use jaco_api::model::{
+use jaco_git::testing::FakeOperation;
+use jaco_model::model::{
     CommitState, Hazard, NotificationChannel, NotificationKind, ProblemKind, QueuedMessage,
 };
-use jaco_engine::command::{RepoChange, SyncStep, UpdateRepo};
-use jaco_git::testing::FakeOperation;
 use jaco_sim::repos::Disturbance;
+use jaco_state::command::{RepoChange, SyncStep, UpdateRepo};
 
 use super::*;
 
@@ -161,7 +161,7 @@ async fn deleted_files_disappear_and_data_lies_in_a_volume() {
 
     let volumes = git.site.client().volume_details(false).await.unwrap();
     let volumes = Vec::from_iter(volumes.iter().map(|own| (own.id.as_str(), own.kind)));
-    assert_eq!(volumes, [("shop/./data", jaco_api::model::VolumeKind::Directory)]);
+    assert_eq!(volumes, [("shop/./data", jaco_model::model::VolumeKind::Directory)]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -211,7 +211,7 @@ async fn a_previous_leader_cannot_deploy_an_older_commit_over_a_newer_one() {
     let change = RepoChange::Advance(version, SyncStep::Polled(None));
     let late = UpdateRepo { name: git.repo.clone(), change }.into();
     let membership = git.site.cluster.host(0).membership().unwrap();
-    let actor = jaco_api::model::Actor::system(None);
+    let actor = jaco_model::model::Actor::system(None);
     let refusal = membership.submitter.submit(actor, None, late).await.unwrap_err();
     assert!(refusal.message.contains("has changed in the meantime"), "{refusal}");
 }

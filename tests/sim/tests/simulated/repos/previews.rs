@@ -1,8 +1,8 @@
 //! Tests the previews of branches.
 
-use jaco_api::model::FileKind;
 use jaco_client::SetFile;
 use jaco_git::testing::FakeOperation;
+use jaco_model::model::FileKind;
 
 use super::*;
 

@@ -10,11 +10,11 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{ImageUpdate, ImageUpdateState};
 use jaco_client::{
     Client, DataRollback, DataRollbackOptions, Error, ErrorCode, ErrorSubcode, StartedUpdate,
     UpdateOptions, UpdateQuery,
 };
+use jaco_model::model::{ImageUpdate, ImageUpdateState};
 use jaco_sim::updates::{APPLICATION, DATABASE, FILES, UpdateSite, describe_shop};
 use serde_json::{Value, json};
 
@@ -120,7 +120,7 @@ impl Shop {
         let mut problems = self.list_problems().await;
         problems.retain(|problem| problem.deployments.contains(&self.shop));
         assert!(problems.len() <= 1, "{problems:#?}");
-        let describe = |own: jaco_api::model::ClusterProblem| {
+        let describe = |own: jaco_model::model::ClusterProblem| {
             format!("{}: {}: {}", own.title, own.cause, own.command)
         };
         problems.pop().map(describe).unwrap_or_default()

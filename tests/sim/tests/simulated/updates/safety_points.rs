@@ -1,8 +1,8 @@
 //! Tests that no new version starts without its safety point.
 
-use jaco_api::model::{CopyRole, Hazard};
 use jaco_backup::RecoveryKey;
 use jaco_client::MoveOptions;
+use jaco_model::model::{CopyRole, Hazard};
 
 use super::*;
 

@@ -24,8 +24,8 @@ use std::{collections::BTreeSet, path::PathBuf};
 
 use clap::{Args, Subcommand};
 use futures::future::join_all;
-use jaco_api::{error::ErrorCode, model::UpgradeMode};
 use jaco_client::{Client, SshDestination};
+use jaco_model::{error::ErrorCode, model::UpgradeMode};
 
 use self::{
     observe::observe_nodes,

@@ -1,11 +1,11 @@
 //! Asks all nodes how far their upgrades are.
 
 use futures::future::try_join_all;
-use jaco_api::{
+use jaco_client::{Client, Error, NodeSummary};
+use jaco_model::{
     error::ErrorCode,
     model::{Node, NodeCondition, NodeUpgrade, NodeVersion, RaftRole, UpgradeMode},
 };
-use jaco_client::{Client, Error, NodeSummary};
 
 /// The status of a node, and its place in the cluster.
 #[derive(Debug, Clone)]

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, path::PathBuf};
 
-use jaco_api::model::{NodeName, release_numbers};
 use jaco_client::{Client, SshDestination};
+use jaco_model::model::{NodeName, release_numbers};
 
 use super::observe::observe_nodes;
 use crate::{

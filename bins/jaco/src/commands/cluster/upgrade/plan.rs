@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use jaco_api::model::{NodeName, RaftRole, UpgradeMode};
+use jaco_model::model::{NodeName, RaftRole, UpgradeMode};
 
 use super::progress::{NodeUpgradeProgress, UpgradeGoal};
 

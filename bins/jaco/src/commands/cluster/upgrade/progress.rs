@@ -3,7 +3,7 @@
 //! In: the status of a node, the goal of the command, and whom the command has asked to upgrade the node. The nodes remember
 //! the rest on their disks, so any other command can continue.
 
-use jaco_api::model::{NodeName, NodeUpgrade, UpgradeOutcome, UpgradeRecord};
+use jaco_model::model::{NodeName, NodeUpgrade, UpgradeOutcome, UpgradeRecord};
 
 use super::release::ReleaseUrl;
 
@@ -93,7 +93,7 @@ impl UpgradeGoal {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::{NodeVersion, Timestamp, UpgradeMode};
+    use jaco_model::model::{NodeVersion, Timestamp, UpgradeMode};
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr};
 
-use jaco_api::model::{canonical_architecture, release_numbers};
+use jaco_model::model::{canonical_architecture, release_numbers};
 
 /// The URL is not one that every node can use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

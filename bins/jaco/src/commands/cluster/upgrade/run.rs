@@ -5,12 +5,12 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{
+use jaco_client::{Client, Release};
+use jaco_model::{
     build,
     error::ErrorCode,
     model::{NodeName, UpgradeMode},
 };
-use jaco_client::{Client, Release};
 use serde::Serialize;
 use tokio::time::Instant;
 

@@ -1,7 +1,7 @@
 //! Implements `jaco cluster upgrade status`.
 
-use jaco_api::model::{NodeUpgrade, UpgradeMode, UpgradeOutcome};
 use jaco_client::Client;
+use jaco_model::model::{NodeUpgrade, UpgradeMode, UpgradeOutcome};
 
 use super::observe::observe_nodes;
 use crate::{

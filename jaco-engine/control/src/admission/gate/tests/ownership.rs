@@ -1,14 +1,14 @@
 //! Tests the evidence from which the owner of a volume or a sent file is found.
 
-use jaco_api::model::{Digest, ResourceName, Role};
-
-use super::*;
-use crate::{
-    admission::{FoundVolume, NodeInventory, VolumeCreator, setting},
+use jaco_model::model::{Digest, ResourceName, Role};
+use jaco_raft::testing::world::name;
+use jaco_state::{
     command::{AdoptVolumes, Command, Outcome},
     state::VolumeRecord,
-    testing::world::name,
 };
+
+use super::*;
+use crate::admission::{FoundVolume, NodeInventory, VolumeCreator, setting};
 
 fn share(world: &mut World, resources: &str) {
     let admin = Principal { role: Role::Admin, ..deployer() };

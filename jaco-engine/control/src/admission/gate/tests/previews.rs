@@ -1,6 +1,6 @@
 //! Tests what a preview may use, whoever applies it.
 
-use jaco_api::model::PreviewSpec;
+use jaco_model::model::PreviewSpec;
 
 use super::*;
 

@@ -1,10 +1,9 @@
 //! Tests the commands that put a stored revision into effect.
 
+use jaco_raft::testing::world::name;
+use jaco_state::command::{Command, Outcome, RestartDeployment, ScaleDeployment, SetStopped};
+
 use super::*;
-use crate::{
-    command::{Command, Outcome, RestartDeployment, ScaleDeployment, SetStopped},
-    testing::world::name,
-};
 
 /// A cluster in which an administrator has given the team's `b-app` a privileged service.
 struct PrivilegedStack {

@@ -1,9 +1,9 @@
 //! Tests the warnings about resources that a deployment may have taken by accident.
 
-use jaco_api::model::ResourceName;
+use jaco_model::model::ResourceName;
+use jaco_raft::testing::world::name;
 
 use super::*;
-use crate::testing::world::name;
 
 const MOUNT: &str = "services: {web: {image: nginx, volumes: ['data:/data']}}\n";
 const JOIN: &str = "services: {web: {image: nginx, networks: [net]}}\n";

@@ -11,7 +11,7 @@ use futures::{
     Stream, StreamExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
 };
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     pb,
 };

@@ -7,7 +7,7 @@ use futures::{
     FutureExt as _, StreamExt as _,
     stream::{self, BoxStream},
 };
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{BackupChange, NodeName, Span, VolumeBackup, VolumeBackupList, VolumeTransfer},
     pb::{self, relay_client::RelayClient, relay_volume_input, relay_volume_output},

@@ -12,7 +12,7 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{VolumeBackup, VolumeBackupList, VolumeTransfer},
     pb,

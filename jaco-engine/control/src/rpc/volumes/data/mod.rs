@@ -14,7 +14,7 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use jaco_api::{
+use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         BackupChange, BackupTarget, Feature, NodeName, Span, VolumeBackup, VolumeBackupList,

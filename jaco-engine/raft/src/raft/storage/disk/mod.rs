@@ -42,7 +42,6 @@ use self::{
     writer::{Closing, Operation, Writer},
 };
 use super::{Cell, Completion, RaftStorage, Record, StorageError, StoredSnapshot};
-use crate::durable;
 
 /// The options of a log on disk.
 #[derive(Debug, Clone)]
@@ -156,7 +155,7 @@ impl DiskStorage {
         options: DiskOptions,
     ) -> Result<Self, StorageError> {
         let directory = directory.as_ref().to_owned();
-        durable::create_private_directory(&directory)
+        jaco_durable::create_private_directory(&directory)
             .map_err(|e| io_error("create", &directory, e))?;
         let lock = lock(&directory.join("LOCK"))?;
         let recovered = recover::recover(&directory)?;

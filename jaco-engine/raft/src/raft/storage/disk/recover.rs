@@ -8,10 +8,7 @@ use super::{
     scan::{Damage, scan},
     segment::{self, Segment, io_error},
 };
-use crate::{
-    durable,
-    raft::storage::{StorageError, disk::record::Checkpoint},
-};
+use crate::raft::storage::{StorageError, disk::record::Checkpoint};
 
 /// The content of a log directory.
 pub(super) struct Recovered {
@@ -104,7 +101,7 @@ fn remove_left_overs(directory: &Path) -> Result<(), StorageError> {
     let failed = |source| io_error("list", directory, source);
     for entry in fs::read_dir(directory).map_err(failed)? {
         let path = entry.map_err(failed)?.path();
-        if path.extension().is_some_and(|e| e == durable::TEMPORARY) {
+        if path.extension().is_some_and(|e| e == jaco_durable::TEMPORARY) {
             fs::remove_file(&path).map_err(|e| io_error("remove", &path, e))?;
         }
     }

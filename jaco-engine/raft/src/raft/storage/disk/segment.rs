@@ -11,7 +11,7 @@ use super::{
     ledger::RecordLocation,
     record::{self, BadHeader, Checkpoint, DecodedRecord, FORMAT, RecordContent, SegmentHeader},
 };
-use crate::{durable, raft::storage::StorageError};
+use crate::raft::storage::StorageError;
 
 /// An open segment.
 #[derive(Debug)]
@@ -70,7 +70,7 @@ impl Segment {
         let mut bytes = SegmentHeader { sequence, salt }.encode();
         record::encode(&mut bytes, salt, 0, &RecordContent::Checkpoint(checkpoint));
         let path = path_of(directory, sequence);
-        durable::write_file(&path, 0o600, &bytes).map_err(|e| write_error(&path, e))?;
+        jaco_durable::write_file(&path, 0o600, &bytes).map_err(|e| write_error(&path, e))?;
         let file = open_file(&path)?;
         Ok((Self { sequence, salt, path, file }, bytes.len() as u64))
     }

@@ -13,10 +13,7 @@ use std::{
 use bytes::Bytes;
 
 use super::segment::{io_error, write_error};
-use crate::{
-    durable,
-    raft::storage::{StorageError, StoredSnapshot},
-};
+use crate::raft::storage::{StorageError, StoredSnapshot};
 
 const FORMAT: u8 = 1;
 const MAGIC: &[u8; 7] = b"JACOSNP";
@@ -27,7 +24,7 @@ pub(super) fn save(directory: &Path, snapshot: &StoredSnapshot) -> Result<(), St
     let former = list(directory)?;
     let number = former.last().map_or(1, |(number, _)| number + 1);
     let path = directory.join(format!("snapshot-{number:016}.snap"));
-    durable::write_file(&path, 0o600, &encode(snapshot)).map_err(|e| write_error(&path, e))?;
+    jaco_durable::write_file(&path, 0o600, &encode(snapshot)).map_err(|e| write_error(&path, e))?;
     for (_, path) in former {
         fs::remove_file(&path).map_err(|e| io_error("remove", &path, e))?;
     }

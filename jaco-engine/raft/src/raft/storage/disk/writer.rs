@@ -20,10 +20,7 @@ use super::{
     recover::Recovered,
     segment::Segment,
 };
-use crate::{
-    durable,
-    raft::storage::{Completion, StorageError},
-};
+use crate::raft::storage::{Completion, StorageError};
 
 /// Size from which on a write takes no further operations.
 const BATCH_BYTES: usize = 4 << 20;
@@ -295,7 +292,7 @@ impl Writer {
             }
         }
         if dead > 0 {
-            let _ = durable::flush_directory_of(&self.active.path);
+            let _ = jaco_durable::flush_directory_of(&self.active.path);
         }
     }
 }

@@ -8,12 +8,13 @@ use std::{
 };
 
 use futures::TryStreamExt as _;
-use jaco_api::model::{
+use jaco_client::{AuditQuery, ForgetVolumeOptions, MoveOptions, PromoteOptions, StatusQuery};
+use jaco_engine::testing::cluster::host_name;
+use jaco_model::model::{
     CopyRole, NodeName, NotificationChannel, NotificationKind, ProblemKind, QueuedMessage,
     TransferKind,
 };
-use jaco_client::{AuditQuery, ForgetVolumeOptions, MoveOptions, PromoteOptions, StatusQuery};
-use jaco_engine::{clock::Clock as _, testing::cluster::host_name};
+use jaco_raft::clock::Clock as _;
 use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
 use jaco_sim::{
     failover::{FailoverRun, Incident},

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use jaco_api::model::{Timestamp, VolumeCopy};
 use jaco_engine::testing::cluster::host_name;
+use jaco_model::model::{Timestamp, VolumeCopy};
 use tokio::time::sleep;
 
 use super::{Shop, database, failing_over};

@@ -6,9 +6,9 @@ mod unfit_targets;
 
 use std::{fs, time::Duration};
 
-use jaco_api::model::{Availability, CopyRole, NodeCondition, NodeName, ReplicaState};
 use jaco_client::{Applied, Apply, PromoteOptions, StatusQuery};
 use jaco_engine::testing::cluster::host_name;
+use jaco_model::model::{Availability, CopyRole, NodeCondition, NodeName, ReplicaState};
 use jaco_runtime::{ContainerRuntime as _, container::label, testing::Op};
 use jaco_sim::{
     failover::{FailoverRun, Incident},

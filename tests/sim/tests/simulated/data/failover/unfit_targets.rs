@@ -2,10 +2,10 @@
 
 use std::fs;
 
-use jaco_api::model::{
+use jaco_client::{PromoteOptions, RestoreOptions, StatusQuery};
+use jaco_model::model::{
     ClusterProblem, DiskFault, DiskFaultKind, NodeDisk, NodeName, TransferKind, TransferPhase,
 };
-use jaco_client::{PromoteOptions, RestoreOptions, StatusQuery};
 use jaco_runtime::{
     ContainerRuntime as _,
     container::{DiskSpace, VolumeRequest},

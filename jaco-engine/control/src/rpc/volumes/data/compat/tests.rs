@@ -1,6 +1,6 @@
 //! Pins the bytes that 0.1.2 sends and expects. These strings must never change.
 
-use jaco_api::model::{BackedUpVolume, Span, Timestamp, TransferKind, VolumeRef};
+use jaco_model::model::{BackedUpVolume, Span, Timestamp, TransferKind, VolumeRef};
 
 use super::*;
 
