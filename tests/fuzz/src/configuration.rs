@@ -11,7 +11,7 @@ use jaco_raft::pki::JoinSecret;
 
 // `jacod` is a program without a library, so this includes the source file of its parser.
 #[allow(dead_code, reason = "only the parser is tested here")]
-#[path = "../../../bins/jacod/src/config.rs"]
+#[path = "../../../bins/jacod/src/config/mod.rs"]
 mod jacod;
 
 /// Parses `jacod.yaml`. Every error must have a position inside the file.

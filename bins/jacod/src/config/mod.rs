@@ -3,14 +3,9 @@
 //! In: text. Out: a [`Config`], or one error with its place in the file. The node checks ports and directories
 //! when it starts.
 
-// The paths are explicit because `tests/fuzz` includes this file from another directory.
-#[path = "config/acme.rs"]
 pub(crate) mod acme;
-#[path = "config/error.rs"]
 mod error;
-#[path = "config/keywords.rs"]
 mod keywords;
-#[path = "config/values.rs"]
 mod values;
 
 use std::{
@@ -479,5 +474,4 @@ fn describe_kind(kind: &str) -> &str {
 }
 
 #[cfg(test)]
-#[path = "config/tests.rs"]
 mod tests;
