@@ -1,10 +1,8 @@
-//! Tests who may make the calls about the data of volumes, and in which form they are sent.
+//! Tests who may make the calls about the data of volumes.
 
-use futures::StreamExt as _;
 use jaco_model::{error::ErrorCode, pb};
 use prost_reflect::DescriptorPool;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, body::Body, service::Routes};
+use tonic::{Status, body::Body};
 use tower::ServiceExt as _;
 
 use super::*;
@@ -48,35 +46,4 @@ async fn every_method_of_the_relay_refuses_callers_that_are_not_members() {
     // A member gets past the check, to a node that has no volumes in this test.
     let channel = connect(member(own, "node-a", 1));
     assert_eq!(call_relay(&channel, "TestBackupTargets").await, Some(ErrorCode::NodeUnreachable));
-}
-
-/// Replaces node-b with a server that refuses every call, and returns the paths of the calls.
-fn record_calls(pair: &TwoNodes) -> mpsc::UnboundedReceiver<String> {
-    let (paths, recorded) = mpsc::unbounded_channel();
-    let router = axum::Router::new().fallback(move |uri: http::Uri| {
-        paths.send(uri.path().to_owned()).unwrap();
-        std::future::ready(Status::unimplemented("").into_http::<axum::body::Body>())
-    });
-
-    let (dial, incoming) = mpsc::channel(1);
-    let incoming = ReceiverStream::new(incoming).map(Ok::<DuplexStream, std::io::Error>);
-    let server = tonic::transport::Server::builder().add_routes(Routes::from(router));
-    tokio::spawn(server.serve_with_incoming(incoming));
-    *pair.peer_link.dial.lock().unwrap() = Some(dial);
-    recorded
-}
-
-#[tokio::test]
-async fn the_form_of_0_1_2_is_sent_while_a_member_has_that_version() {
-    let mut pair = TwoNodes::new().await;
-    let mut calls = record_calls(&pair);
-    pair.world.set_node("node-a", |node| node.facts.version = "0.1.3".to_owned());
-
-    for (version, method) in [("0.1.2", "VolumeData"), ("0.1.3", "TestBackupTargets")] {
-        pair.world.set_node("node-b", |node| node.facts.version = version.to_owned());
-        pair.publisher.publish(Arc::clone(pair.world.state()));
-
-        pair.client.test_backup_targets().await.unwrap_err();
-        assert_eq!(calls.try_recv(), Ok(format!("/jaco.v1.Relay/{method}")));
-    }
 }

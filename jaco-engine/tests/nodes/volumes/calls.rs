@@ -1,7 +1,6 @@
-//! Each call about the data of volumes works in its current form, and in that of 0.1.2.
+//! Each call about the data of volumes works between two nodes.
 
 use futures::TryStreamExt as _;
-use jaco_model::model::Feature;
 
 use super::{
     copies::{export, import},
@@ -11,7 +10,9 @@ use super::{
 
 /// Runs transfers in such a way that every call crosses from one node to the other. The volume
 /// starts on `b`, its backups go to `a`, and the laptop is connected to `a`.
-async fn make_every_call(site: &Site) {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_call_works_between_nodes() {
+    let site = Site::start(&NODES[..2]).await;
     let shop = site.deploy_shop(&database("")).await;
     let through_b = site.nodes[1].client();
     assert_eq!(site.local().test_backup_targets().await.unwrap().len(), 2);
@@ -43,45 +44,4 @@ async fn make_every_call(site: &Site) {
         assert_eq!(site.container("shop/db").0, to);
         assert!(site.read("shop/db", "/db") == rows);
     }
-}
-
-fn sends_typed_calls(host: &TestNode) -> bool {
-    let membership = host.node.membership().unwrap();
-    membership.state.newest().supports(Feature::TypedVolumeCalls)
-}
-
-/// Restarts `b` as after an upgrade that is not finished, so that the cluster counts it as 0.1.2.
-async fn hold_b_at_0_1_2(site: &mut Site) {
-    let TestNode { node, runtime, dir } = site.nodes.pop().unwrap();
-    node.shutdown().await.unwrap();
-
-    let data = dir.path().join("data");
-    fs::create_dir_all(data.join("upgrade")).unwrap();
-    fs::write(data.join("upgrade/held-version"), "0.1.2\n").unwrap();
-    let node = start_node(data, "b", &runtime).await;
-    site.nodes.push(TestNode { node, runtime, dir });
-
-    for host in &site.nodes {
-        wait_until_ready(&host.client(), 2).await;
-        eventually(&host.client(), "the held version", |_| async {
-            (!sends_typed_calls(host)).then_some(())
-        })
-        .await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_call_works_between_current_nodes() {
-    let site = Site::start(&NODES[..2]).await;
-    assert!(site.nodes.iter().all(sends_typed_calls));
-
-    make_every_call(&site).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_call_works_while_a_node_can_return_to_0_1_2() {
-    let mut site = Site::start(&NODES[..2]).await;
-    hold_b_at_0_1_2(&mut site).await;
-
-    make_every_call(&site).await;
 }

@@ -2693,28 +2693,6 @@ pub mod relay_client {
             req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "Volumes"));
             self.inner.unary(req, path, codec).await
         }
-        /// The form that the calls about the data of volumes have in 0.1.2. The first chunk is the request, in JSON.
-        pub async fn volume_data(
-            &mut self,
-            request: impl tonic::IntoStreamingRequest<Message = super::VolumeChunk>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::VolumeChunk>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/jaco.v1.Relay/VolumeData");
-            let mut req = request.into_streaming_request();
-            req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "VolumeData"));
-            self.inner.streaming(req, path, codec).await
-        }
         /// Returns the usage that this node has recorded.
         pub async fn history(
             &mut self,
@@ -3553,17 +3531,6 @@ pub mod relay_server {
             &self,
             request: tonic::Request<super::RelayVolumes>,
         ) -> std::result::Result<tonic::Response<super::RelayVolumes>, tonic::Status>;
-        /// Server streaming response type for the VolumeData method.
-        type VolumeDataStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::VolumeChunk, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// The form that the calls about the data of volumes have in 0.1.2. The first chunk is the request, in JSON.
-        async fn volume_data(
-            &self,
-            request: tonic::Request<tonic::Streaming<super::VolumeChunk>>,
-        ) -> std::result::Result<tonic::Response<Self::VolumeDataStream>, tonic::Status>;
         /// Returns the usage that this node has recorded.
         async fn history(
             &self,
@@ -4549,50 +4516,6 @@ pub mod relay_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/jaco.v1.Relay/VolumeData" => {
-                    #[allow(non_camel_case_types)]
-                    struct VolumeDataSvc<T: Relay>(pub Arc<T>);
-                    impl<T: Relay> tonic::server::StreamingService<super::VolumeChunk>
-                    for VolumeDataSvc<T> {
-                        type Response = super::VolumeChunk;
-                        type ResponseStream = T::VolumeDataStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<tonic::Streaming<super::VolumeChunk>>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Relay>::volume_data(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = VolumeDataSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

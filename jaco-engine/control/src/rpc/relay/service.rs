@@ -30,10 +30,7 @@ use crate::{
         tasks::attach::attach,
         transport::stream::Answers,
         upgrades,
-        volumes::{
-            data::{self, server::VolumeDataServer},
-            inventories,
-        },
+        volumes::{data::server::VolumeDataServer, inventories},
     },
 };
 
@@ -101,7 +98,6 @@ impl relay_server::Relay for RelayService {
     type LogsStream = Answers<pb::RelayLines>;
     type UsageStream = Answers<pb::UsageReport>;
     type ContentStream = Answers<pb::ContentPiece>;
-    type VolumeDataStream = Answers<pb::VolumeChunk>;
     type FillCopyStream = Answers<pb::RelayVolumeOutput>;
     type PackVolumeStream = Answers<pb::RelayVolumeOutput>;
     type RunDumpStream = Answers<pb::RelayVolumeOutput>;
@@ -293,14 +289,6 @@ impl relay_server::Relay for RelayService {
     ) -> Result<Response<Self::ArchivedLogsStream>, Status> {
         self.member(&request)?;
         Ok(Response::new(logs::archived::read_own(&self.0, request.into_inner())))
-    }
-
-    async fn volume_data(
-        &self,
-        request: Request<Streaming<pb::VolumeChunk>>,
-    ) -> Result<Response<Self::VolumeDataStream>, Status> {
-        self.member(&request)?;
-        Ok(data::compat::serve_json_call(&self.0, request.into_inner()).await?)
     }
 
     async fn measure_transfer(

@@ -92,13 +92,10 @@ pub(in crate::rpc) fn respond(
     api: &Arc<Api>,
     chunks: VolumeChunks,
 ) -> Response<Answers<pb::VolumeChunk>> {
-    let messages = end_with_empty_chunk(chunks).map_ok(|data| pb::VolumeChunk { data });
-    send_stream(api, messages.boxed())
-}
-
-pub(super) fn end_with_empty_chunk(chunks: VolumeChunks) -> VolumeChunks {
+    let data = chunks.try_filter(|chunk| ready(!chunk.is_empty()));
     let end = stream::iter([Ok(Bytes::new())]);
-    chunks.try_filter(|chunk| ready(!chunk.is_empty())).chain(end).boxed()
+    let messages = data.chain(end).map_ok(|data| pb::VolumeChunk { data });
+    send_stream(api, messages.boxed())
 }
 
 /// Responds with messages until their end, their first error, or the loss of the receiver.

@@ -23,35 +23,28 @@ use crate::rpc::relay::relayed;
 /// The lists of a large repository exceed the default limit of 4 MiB.
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
 
-/// Another node, and the connection to it.
-pub(super) struct RelayPeer {
-    pub(super) name: NodeName,
+/// The data of another node.
+pub(super) struct VolumeDataClient {
+    pub(super) node: NodeName,
     pub(super) channel: Channel,
 }
 
-impl RelayPeer {
-    pub(super) fn client(&self) -> RelayClient<Channel> {
+impl VolumeDataClient {
+    fn client(&self) -> RelayClient<Channel> {
         RelayClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
 
     /// Returns the message of a response, or an error that names the node.
-    pub(super) fn accept<T>(&self, response: Result<Response<T>, Status>) -> Result<T, ApiError> {
-        response.map(Response::into_inner).map_err(|status| relayed(&self.name, status))
+    fn accept<T>(&self, response: Result<Response<T>, Status>) -> Result<T, ApiError> {
+        response.map(Response::into_inner).map_err(|status| relayed(&self.node, status))
     }
-}
 
-/// The data of another node.
-pub(super) struct VolumeDataClient {
-    pub(super) peer: RelayPeer,
-}
-
-impl VolumeDataClient {
     fn accept_output(
         &self,
         response: Result<Response<Streaming<pb::RelayVolumeOutput>>, Status>,
     ) -> Result<VolumeChunks, ApiError> {
-        let node = self.peer.name.clone();
-        let items = self.peer.accept(response)?.map(move |output| {
+        let node = self.node.clone();
+        let items = self.accept(response)?.map(move |output| {
             match output.map_err(|status| relayed(&node, status))?.message {
                 Some(relay_volume_output::Message::Data(data)) => Ok(VolumeStreamItem::Data(data)),
                 Some(relay_volume_output::Message::End(_)) => Ok(VolumeStreamItem::End),
@@ -77,7 +70,7 @@ fn write_input(transfer: &str, chunks: VolumeChunks) -> BoxStream<'static, pb::R
 impl VolumeData for VolumeDataClient {
     async fn measure(&self, planned: &VolumeTransfer) -> Result<TransferEstimate, ApiError> {
         let request = pb::RelayPlannedTransfer { transfer: Some(planned.clone().into()) };
-        let estimate = self.peer.accept(self.peer.client().measure_transfer(request).await)?;
+        let estimate = self.accept(self.client().measure_transfer(request).await)?;
         Ok(TransferEstimate {
             total_bytes: estimate.total_bytes,
             expected_downtime: Span(estimate.expected_downtime_ms),
@@ -87,14 +80,13 @@ impl VolumeData for VolumeDataClient {
 
     async fn check_target(&self, planned: &VolumeTransfer) -> Result<(), ApiError> {
         let request = pb::RelayPlannedTransfer { transfer: Some(planned.clone().into()) };
-        self.peer.accept(self.peer.client().check_transfer_target(request).await)?;
+        self.accept(self.client().check_transfer_target(request).await)?;
         Ok(())
     }
 
     async fn read_progress(&self, transfer: &str) -> Result<ReportedProgress, ApiError> {
         let request = pb::RelayTransfer { id: transfer.to_owned() };
-        let progress =
-            self.peer.accept(self.peer.client().read_transfer_progress(request).await)?;
+        let progress = self.accept(self.client().read_transfer_progress(request).await)?;
         Ok(ReportedProgress { sent_bytes: progress.sent_bytes, reason: progress.reason })
     }
 
@@ -104,7 +96,7 @@ impl VolumeData for VolumeDataClient {
         messages: VolumeChunks,
     ) -> Result<VolumeChunks, ApiError> {
         let input = write_input(transfer, messages);
-        self.accept_output(self.peer.client().fill_copy(input).boxed().await)
+        self.accept_output(self.client().fill_copy(input).boxed().await)
     }
 
     async fn unpack_archive(
@@ -113,23 +105,23 @@ impl VolumeData for VolumeDataClient {
         archive: VolumeChunks,
     ) -> Result<(), ApiError> {
         let input = write_input(transfer, archive);
-        self.peer.accept(self.peer.client().unpack_archive(input).boxed().await)?;
+        self.accept(self.client().unpack_archive(input).boxed().await)?;
         Ok(())
     }
 
     async fn pack_volume(&self, copy: &str, volume: &str) -> Result<VolumeChunks, ApiError> {
         let request = pb::RelayCopiedVolume { copy: copy.to_owned(), volume: volume.to_owned() };
-        self.accept_output(self.peer.client().pack_volume(request).await)
+        self.accept_output(self.client().pack_volume(request).await)
     }
 
     async fn run_dump(&self, transfer: &str) -> Result<VolumeChunks, ApiError> {
         let request = pb::RelayTransfer { id: transfer.to_owned() };
-        self.accept_output(self.peer.client().run_dump(request).await)
+        self.accept_output(self.client().run_dump(request).await)
     }
 
     async fn read_dump(&self, backup: &VolumeBackup) -> Result<VolumeChunks, ApiError> {
         let request = pb::RelayDump { backup: Some(backup.clone().into()) };
-        self.accept_output(self.peer.client().read_dump(request).await)
+        self.accept_output(self.client().read_dump(request).await)
     }
 
     async fn list_backups(&self, query: &BackupListQuery) -> Result<VolumeBackupList, ApiError> {
@@ -137,7 +129,7 @@ impl VolumeData for VolumeDataClient {
             deployments: query.deployments.clone(),
             in_bucket: query.in_bucket,
         };
-        let found = self.peer.accept(self.peer.client().list_volume_backups(request).await)?;
+        let found = self.accept(self.client().list_volume_backups(request).await)?;
 
         let mut list = VolumeBackupList::default();
         for backup in found.backups {
@@ -156,7 +148,7 @@ impl VolumeData for VolumeDataClient {
             repository: repository.to_owned(),
             directory: directory.to_owned(),
         };
-        let listing = self.peer.accept(self.peer.client().list_repository(request).await)?;
+        let listing = self.accept(self.client().list_repository(request).await)?;
         Ok(listing.files)
     }
 
@@ -171,7 +163,7 @@ impl VolumeData for VolumeDataClient {
             path: path.to_owned(),
             range: range.map(|Range { start, end }| pb::RelayByteRange { start, end }),
         };
-        self.accept_output(self.peer.client().read_repository(request).await)
+        self.accept_output(self.client().read_repository(request).await)
     }
 
     async fn change_backup(
@@ -183,13 +175,13 @@ impl VolumeData for VolumeDataClient {
             backup: Some(backup.clone().into()),
             change: change.to_string(),
         };
-        self.peer.accept(self.peer.client().change_volume_backup(request).await)?;
+        self.accept(self.client().change_volume_backup(request).await)?;
         Ok(())
     }
 
     async fn test_targets(&self) -> Result<Vec<String>, ApiError> {
         let request = pb::RelayTestTargets {};
-        let tested = self.peer.accept(self.peer.client().test_backup_targets(request).await)?;
+        let tested = self.accept(self.client().test_backup_targets(request).await)?;
         Ok(tested.targets)
     }
 
@@ -198,7 +190,7 @@ impl VolumeData for VolumeDataClient {
             target: proposed.target.to_string(),
             access_key: proposed.access_key.as_deref().cloned(),
         };
-        self.peer.accept(self.peer.client().try_backup_target(request).await)?;
+        self.accept(self.client().try_backup_target(request).await)?;
         Ok(())
     }
 }

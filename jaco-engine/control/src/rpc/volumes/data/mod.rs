@@ -6,7 +6,6 @@
 
 pub(in crate::rpc) mod chunks;
 mod client;
-pub(in crate::rpc) mod compat;
 pub(in crate::rpc) mod server;
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
@@ -17,8 +16,7 @@ use futures::stream::BoxStream;
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
-        BackupChange, BackupTarget, Feature, NodeName, Span, VolumeBackup, VolumeBackupList,
-        VolumeTransfer,
+        BackupChange, BackupTarget, NodeName, Span, VolumeBackup, VolumeBackupList, VolumeTransfer,
     },
 };
 use zeroize::Zeroizing;
@@ -26,8 +24,7 @@ use zeroize::Zeroizing;
 use crate::control::TakeBackup;
 use crate::rpc::{Api, nodes};
 pub(super) use chunks::{read_chunks, respond};
-use client::{RelayPeer, VolumeDataClient};
-use compat::JsonVolumeDataClient;
+use client::VolumeDataClient;
 
 /// Messages of a copy, or pieces of an archive, a dump or a file.
 ///
@@ -130,15 +127,15 @@ pub trait VolumeData: Send + Sync {
     /// Writes, reads, lists and deletes a file at each target of backups, and returns the targets.
     async fn test_targets(&self) -> Result<Vec<String>, ApiError>;
 
-    /// Marks a backup in its repository, or deletes it. The calls of 0.1.2 have no form of this.
-    async fn change_backup(&self, _: &VolumeBackup, _: BackupChange) -> Result<(), ApiError> {
-        Err(ApiError::new(ErrorCode::VersionMismatch, "the node cannot change single backups"))
-    }
+    /// Marks a backup in its repository, or deletes it.
+    async fn change_backup(
+        &self,
+        backup: &VolumeBackup,
+        change: BackupChange,
+    ) -> Result<(), ApiError>;
 
-    /// Tests a target that is not set yet. The calls of 0.1.2 have no form of this.
-    async fn try_target(&self, _: &ProposedTarget) -> Result<(), ApiError> {
-        Err(ApiError::new(ErrorCode::VersionMismatch, "the node cannot test new targets"))
-    }
+    /// Tests a target that is not set yet.
+    async fn try_target(&self, proposed: &ProposedTarget) -> Result<(), ApiError>;
 
     /// Returns what writes the cluster's state to its target, if this is the node's own data.
     fn cluster_backups(&self) -> Option<&dyn TakeBackup> {
@@ -165,12 +162,8 @@ pub fn reach_volume_data(api: &Api, node: &NodeName) -> Result<Arc<dyn VolumeDat
 
     let (_, state) = api.state()?;
     let node = nodes::named(&state, node.as_str())?;
-    let peer = RelayPeer { name: node.name.clone(), channel: api.peers.channel(&node)? };
-    if state.supports(Feature::TypedVolumeCalls) {
-        Ok(Arc::new(VolumeDataClient { peer }))
-    } else {
-        Ok(Arc::new(JsonVolumeDataClient { peer }))
-    }
+    let channel = api.peers.channel(&node)?;
+    Ok(Arc::new(VolumeDataClient { node: node.name.clone(), channel }))
 }
 
 fn find_own_data(api: &Api) -> Result<Arc<dyn VolumeData>, ApiError> {
