@@ -83,6 +83,18 @@ pub enum HarnessError {
         /// The file.
         path: PathBuf,
     },
+    /// A rig in another `JACO_RIG_DIR` has the name.
+    #[error(
+        "the rig {name} is running in {}: remove it first, with its JACO_RIG_DIR and \
+         `cargo xtask rig down`",
+        directory.display()
+    )]
+    RigNameTaken {
+        /// The name.
+        name: String,
+        /// The directory of the running rig.
+        directory: PathBuf,
+    },
     /// There is no rig with this name.
     #[error("there is no rig {name:?}")]
     UnknownRig {

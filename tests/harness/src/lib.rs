@@ -42,6 +42,7 @@ mod rig;
 mod service_manager;
 mod shell;
 mod stack;
+mod switch;
 mod timeline;
 mod token_server;
 mod traffic;

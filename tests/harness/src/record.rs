@@ -47,6 +47,12 @@ impl Record {
         fs::write(&path, self.to_json().to_string()).map_err(HarnessError::file("write", path))
     }
 
+    /// Removes the record with all files of the rig.
+    pub(crate) fn remove_directory(&self) -> Result<()> {
+        let directory = self.directory();
+        fs::remove_dir_all(&directory).map_err(HarnessError::file("remove", directory))
+    }
+
     fn to_json(&self) -> Value {
         let engines: Vec<&str> = self.engines.iter().map(EngineRelease::name).collect();
         json!({

@@ -16,7 +16,7 @@ use crate::{
     host::{self, HostRecord},
     process::alive,
     record::Record,
-    run,
+    run, switch,
 };
 
 /// The properties of a rig.
@@ -60,6 +60,10 @@ impl Rig {
         }
         Self::sweep()?;
         let record = reserve(options)?;
+        if let Err(error) = switch::claim(&record.name, &record.directory()) {
+            // Everything else with this name belongs to another rig.
+            return record.remove_directory().and(Err(error));
+        }
         let mut rig = Self { record, hosts: Vec::new(), gone: false };
         match rig.build() {
             Ok(()) => Ok(rig),
@@ -74,8 +78,7 @@ impl Rig {
         // DNS queries must not leave the machine.
         fs::write(&resolv, "nameserver 127.0.0.1\n")
             .map_err(HarnessError::file("write", &resolv))?;
-        let switch = switch(&record.name);
-        run("ip", &["link", "add", &switch, "type", "bridge"])?;
+        let switch = switch::name(&record.name);
         let gateway = format!("{}/24", self.gateway());
         run("ip", &["addr", "add", &gateway, "dev", &switch])?;
         run("ip", &["link", "set", &switch, "up"])?;
@@ -165,7 +168,7 @@ impl Rig {
 
     /// Returns the name of the interface that all packets between hosts pass.
     pub(crate) fn switch(&self) -> String {
-        switch(&self.record.name)
+        switch::name(&self.record.name)
     }
 
     /// Returns a host by its index from 0.
@@ -257,11 +260,15 @@ impl Rig {
     fn remove(&mut self) -> Result<()> {
         self.gone = true;
         self.hosts.clear();
+        // A record can outlast its rig, and a rig in another directory can have taken the name since.
+        if switch::find_other_owner(&self.record.name, &self.record.directory())?.is_some() {
+            return self.record.remove_directory();
+        }
+
         let records = (1..=self.record.hosts).map(|number| self.host_record(number));
         let outcome = in_parallel(records, |record| host::remove(&record));
-        let outcome = outcome.and(host::remove_link(&switch(&self.record.name)));
-        let directory = self.record.directory();
-        outcome.and(fs::remove_dir_all(&directory).map_err(HarnessError::file("remove", directory)))
+        let outcome = outcome.and(host::remove_link(&self.switch()));
+        outcome.and(self.record.remove_directory())
     }
 }
 
@@ -289,10 +296,6 @@ pub fn in_parallel<H: Send>(
         let mut ended = started.into_iter().map(|thread| thread.join());
         ended.try_for_each(|outcome| outcome.unwrap_or_else(|panic| resume_unwind(panic)))
     })
-}
-
-fn switch(rig: &str) -> String {
-    format!("{rig}sw")
 }
 
 /// Counts the rigs without a given name in this process. Also serialises the choice of names and address blocks.
