@@ -1,4 +1,4 @@
-# Runs the quick and the default test tier on every change.
+# Runs the lints, and the quick and the default test tier on every change.
 name: ci
 
 on:
@@ -43,5 +43,5 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/toolchain
-      - run: cargo xtask setup
+      - run: cargo xtask lint
       - run: cargo xtask test

@@ -40,7 +40,6 @@ jobs:
           # The upgrade tests need the commits of earlier releases.
           fetch-depth: 0
       - uses: ./.github/actions/toolchain
-      - run: cargo xtask setup
       # Selects the scenarios whose names contain one of these words.
       - run: >-
           cargo xtask test --all --only-rig

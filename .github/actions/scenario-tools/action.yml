@@ -1,11 +1,9 @@
 name: Install the tools of all scenarios
-description: Installs every program without which a test would be skipped.
+description: Installs the programs for tests that Debian does not have.
 
 runs:
   using: composite
   steps:
-    - shell: bash
-      run: cargo xtask setup --all
     - uses: mamba-org/setup-micromamba@v2
       with:
         micromamba-binary-path: /usr/local/bin/micromamba

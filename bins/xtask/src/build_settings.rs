@@ -1,7 +1,7 @@
 //! Defines how the developer commands compile the profile `dev`.
 //!
 //! The profile in `Cargo.toml` suits somebody who edits one crate and builds it again and again. These commands build the
-//! whole workspace once, and then check it in several ways. So they use the settings of `.ci/run`.
+//! whole workspace once, and then check it in several ways. So they use other settings.
 
 use std::{env, ffi::OsString, process::Command};
 
@@ -37,14 +37,6 @@ fn has_own_settings(mut names: impl Iterator<Item = OsString>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_script_for_clean_machines_has_the_same_settings() {
-        let script = include_str!("../../../.ci/run");
-        for (name, value) in SETTINGS {
-            assert!(script.contains(&format!("{name}={value}")), "{name}");
-        }
-    }
 
     #[test]
     fn any_setting_of_the_profile_is_left_alone() {

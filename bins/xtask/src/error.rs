@@ -27,6 +27,8 @@ pub(crate) enum TaskError {
     NotRoot { what: &'static str },
     #[error("missing: {packages}. This machine has no apt-get: install them with its own tools")]
     NoApt { packages: String },
+    #[error("missing: {packages}. Install them with apt-get, or run this command as root")]
+    NotInstalled { packages: String },
     #[error("still missing after the installation: {packages}")]
     StillMissing { packages: String },
     #[error("{count} of {total} steps failed: {names}")]

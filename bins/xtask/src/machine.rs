@@ -32,11 +32,6 @@ pub(crate) fn is_root() -> bool {
     rustix::process::geteuid().is_root()
 }
 
-/// Returns true if `cargo xtask` has built and started this program. `.ci/run` starts it directly.
-pub(crate) fn is_started_by_cargo() -> bool {
-    env::var_os("CARGO_PKG_NAME").is_some_and(|name| name == env!("CARGO_PKG_NAME"))
-}
-
 /// Returns true if a program is in `PATH` or in a directory of system tools.
 pub(crate) fn has(program: &str) -> bool {
     let path = env::var_os("PATH").unwrap_or_default();

@@ -13,6 +13,7 @@ mod docs;
 mod error;
 mod fuzz;
 mod images;
+mod lint;
 mod machine;
 mod mutants;
 mod newest_dependencies;
@@ -25,6 +26,7 @@ mod rig;
 mod say;
 mod setup;
 mod soak;
+mod sources;
 mod steps;
 mod testbed;
 mod tests;
@@ -52,10 +54,12 @@ enum Command {
     },
     /// Builds and caches images of PostgreSQL, Redis, nginx and Python for test hosts.
     Images,
-    /// Runs two examples on a real cluster on this machine.
+    /// Runs three applications on a real cluster on this machine.
     Demo(demo::Demo),
     /// Runs a tier of tests, and reports what it left out.
     Test(tests::Test),
+    /// Checks formatting, shell scripts and JavaScript, and runs clippy and rustdoc.
+    Lint,
     /// Runs a database for hours under a random operator and random faults, or under power cuts.
     Soak(soak::SoakOptions),
     /// Runs every check, including those that take hours. Continues an interrupted run.
@@ -87,10 +91,11 @@ enum Command {
 
 fn main() -> ExitCode {
     let outcome = match Arguments::parse().command {
-        Command::Setup { all } => set_up(all),
+        Command::Setup { all } => setup::prepare_tests(all),
         Command::Images => images::build_and_list(),
         Command::Demo(demo) => demo.run(),
         Command::Test(test) => test.run(),
+        Command::Lint => lint::run_all(),
         Command::Soak(soak) => soak.run(),
         Command::ReleaseCheck(check) => check.run(),
         Command::Rig(rig) => rig.run(),
@@ -111,12 +116,4 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
-}
-
-/// Installs, unpacks and builds everything that the tests need besides the programs of the workspace.
-fn set_up(for_all_scenarios: bool) -> error::Result<()> {
-    setup::install_for_tests(for_all_scenarios)?;
-    unpacked_engine::unpack_if_missing()?;
-    images::build_if_possible();
-    Ok(())
 }

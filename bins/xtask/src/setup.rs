@@ -1,17 +1,26 @@
-//! Implements `setup`, which installs the Debian packages that the rig needs.
+//! Installs what the developer commands need: Debian packages, a second engine and images.
 
-use std::{path::Path, process::Command};
-
-use crate::{
-    error::{Result, TaskError},
-    machine::{has, is_root, run, succeeds},
-    say,
+use std::{
+    collections::BTreeSet, fs, os::unix::fs::PermissionsExt as _, path::Path, process::Command,
 };
 
-/// The programs that the rig needs, with their packages.
-const NEEDED: &[(&str, &str)] = &[
-    // It builds the daemon's allocator.
-    ("make", "make"),
+use jaco_harness::Run as _;
+
+use crate::{
+    error::{Result, TaskError, file_error},
+    images,
+    machine::{has, is_root, run, succeeds},
+    say, unpacked_engine,
+};
+
+/// A program, and the Debian package that contains it.
+pub(crate) type Program = (&'static str, &'static str);
+
+/// The programs that a build needs besides Rust and a C compiler. `make` builds the daemon's allocator.
+pub(crate) const BUILD_PROGRAMS: &[Program] = &[("make", "make")];
+
+/// The programs that the rig needs.
+const RIG_PROGRAMS: &[Program] = &[
     ("dockerd", "docker.io"),
     ("docker", "docker-cli"),
     ("busybox", "busybox-static"),
@@ -21,29 +30,37 @@ const NEEDED: &[(&str, &str)] = &[
     ("nsenter", "util-linux"),
     ("mount", "mount"),
     ("tcpdump", "tcpdump"),
-    ("cc", "gcc"),
     ("docker-compose", "docker-compose"),
 ];
 
-/// The programs that only tests need.
-const TEST_PROGRAMS: &[(&str, &str)] = &[
+/// The programs that the tests in process call without asking whether they exist.
+pub(crate) const QUICK_TEST_PROGRAMS: &[Program] = &[
     ("git", "git"),
+    ("openssl", "openssl"),
+    ("ps", "procps"),
+    ("ssh-keygen", "openssh-client"),
+    ("update-ca-certificates", "ca-certificates"),
+];
+
+/// The other programs that the tests and the demo need.
+const TEST_PROGRAMS: &[Program] = &[
+    ("curl", "curl"),
+    ("dig", "bind9-dnsutils"),
+    ("docker-registry", "docker-registry"),
+    ("mkfs.ext4", "e2fsprogs"),
+    ("mkfs.xfs", "xfsprogs"),
+    ("named", "bind9"),
     ("pebble", "pebble"),
+    ("restic", "restic"),
     ("rpm", "rpm"),
     ("rsync", "rsync"),
-    ("mkfs.xfs", "xfsprogs"),
-    ("restic", "restic"),
-    ("shellcheck", "shellcheck"),
 ];
-/// The servers that only tests need. Their packages start a service if the machine has systemd.
-const TEST_SERVERS: &[(&str, &str)] =
-    &[("named", "bind9"), ("dig", "bind9-dnsutils"), ("docker-registry", "docker-registry")];
-/// The programs without which some scenarios are skipped. They include firewalls, so they are installed only on request.
-const SCENARIO_PROGRAMS: &[(&str, &str)] = &[
+
+/// The programs without which some scenarios are skipped. They include firewalls, so only `--all` installs them.
+const SCENARIO_PROGRAMS: &[Program] = &[
     ("aiosmtpd", "python3-aiosmtpd"),
     ("age-keygen", "age"),
     ("chromedriver", "chromium-driver"),
-    ("curl", "curl"),
     ("firewalld", "firewalld"),
     ("haproxy", "haproxy"),
     ("prometheus", "prometheus"),
@@ -52,104 +69,82 @@ const SCENARIO_PROGRAMS: &[(&str, &str)] = &[
     ("tinyproxy", "tinyproxy-bin"),
     ("ufw", "ufw"),
 ];
+
 /// The programs for tests that Debian does not have, with their packages on conda-forge.
-const CONDA_PROGRAMS: &[(&str, &str)] = &[
+const CONDA_PROGRAMS: &[Program] = &[
     ("gitea", "gitea"),
     ("minio", "minio-server"),
     ("sops", "go-sops"),
     ("traefik", "traefik=3.7"),
 ];
 
-/// Says how to get the programs that this machine lacks to run every test.
-pub(crate) fn advise_on_missing_test_tools() -> Vec<String> {
-    let mut advice = Vec::new();
-    let debian = missing_of(&[TEST_PROGRAMS, TEST_SERVERS, SCENARIO_PROGRAMS].concat()).join(" ");
-    if !debian.is_empty() {
-        advice.push(format!("install {debian} from Debian, as `cargo xtask setup --all` does"));
+/// Says how to get the programs that this machine lacks to run every test, and that no command installs.
+pub(crate) fn advise_on_missing_test_tools() -> Option<String> {
+    let missing = list_missing(CONDA_PROGRAMS).join(" ");
+    if missing.is_empty() {
+        return None;
     }
-    let conda = missing_of(CONDA_PROGRAMS).join(" ");
-    if !conda.is_empty() {
-        advice.push(format!("install {conda} from conda-forge, and add them to PATH"));
-    }
-    advice
+    Some(format!("install {missing} from conda-forge, and add them to PATH"))
 }
 
-/// Returns the packages of the rig whose programs are missing.
-pub(crate) fn missing() -> Vec<&'static str> {
-    missing_of(NEEDED)
-}
-
-fn missing_of(needed: &[(&'static str, &'static str)]) -> Vec<&'static str> {
-    let absent = needed.iter().filter(|(program, _)| !has(program));
-    let mut packages: Vec<&str> = absent.map(|(_, package)| *package).collect();
-    // In older releases, docker.io contains the client.
-    if packages.contains(&"docker-cli") && !succeeds("apt-cache", &["show", "docker-cli"]) {
-        packages.retain(|package| *package != "docker-cli");
-        if !packages.contains(&"docker.io") {
-            packages.push("docker.io");
-        }
+/// Installs, unpacks and builds everything that the tests need besides the programs of the workspace.
+pub(crate) fn prepare_tests(for_all_scenarios: bool) -> Result<()> {
+    if for_all_scenarios {
+        install_all(SCENARIO_PROGRAMS)?;
     }
-    packages
-}
-
-/// Installs missing packages. Returns the reason if that is not possible.
-pub(crate) fn install_if_possible() -> Result<(), String> {
-    let packages = missing();
-    if packages.is_empty() {
-        return Ok(());
-    }
-    if !is_root() {
-        return Err(format!("not root, and not installed: {}", packages.join(" ")));
-    }
-    install().map_err(|error| error.to_string())
+    install_for_tests()?;
+    unpacked_engine::unpack_if_missing()?;
+    images::build_if_possible();
+    Ok(())
 }
 
 /// Installs the missing packages of the rig.
 pub(crate) fn install() -> Result<()> {
-    install_all(NEEDED)
+    install_all(&[BUILD_PROGRAMS, RIG_PROGRAMS].concat())
 }
 
-/// Installs the missing packages of the rig and those that only tests need. Skips those whose services would start.
-pub(crate) fn install_for_tests(for_all_scenarios: bool) -> Result<()> {
-    install()?;
-    let mut servers = TEST_SERVERS.to_vec();
-    if for_all_scenarios {
-        servers.extend(SCENARIO_PROGRAMS);
-    }
-    let missing = missing_of(&servers);
-    if Path::new("/run/systemd/system").exists() && !missing.is_empty() {
-        let missing = missing.join(" ");
-        say::note(&format!(
-            "setup: skipping {missing}, because systemd would start services; tests need them"
-        ));
-        return install_all(TEST_PROGRAMS);
-    }
-    install_all(&[TEST_PROGRAMS, &servers].concat())
+/// Installs the missing packages of the rig, the tests and the demo.
+pub(crate) fn install_for_tests() -> Result<()> {
+    install_all(&[BUILD_PROGRAMS, RIG_PROGRAMS, QUICK_TEST_PROGRAMS, TEST_PROGRAMS].concat())
 }
 
 /// Installs the packages of these programs if they are missing.
-pub(crate) fn install_all(needed: &[(&'static str, &'static str)]) -> Result<()> {
-    if missing_of(needed).is_empty() {
-        say::note("setup: everything is installed");
+pub(crate) fn install_all(needed: &[Program]) -> Result<()> {
+    let missing = list_missing(needed).join(" ");
+    if missing.is_empty() {
         return Ok(());
     }
     if !has("apt-get") {
-        return Err(TaskError::NoApt { packages: missing_of(needed).join(" ") });
+        return Err(TaskError::NoApt { packages: missing });
     }
     if !is_root() {
-        return Err(TaskError::NotRoot { what: "setup" });
+        return Err(TaskError::NotInstalled { packages: missing });
     }
+
     say::step("Installing Debian packages");
     // With an outdated or empty package list, apt does not find packages.
     run(&mut apt(&["update", "-q"]))?;
-    let packages = missing_of(needed);
-    let install = ["install", "-y", "-q", "--no-install-recommends"];
-    run_with_services_off(&mut apt(&[&install[..], &packages].concat()))?;
+    let packages = list_missing(needed);
+    let mut install = apt(&["install", "-y", "-q", "--no-install-recommends"]);
+    run_with_services_off(install.args(&packages))?;
     say::note(&format!("setup: installed {}", packages.join(" ")));
-    match missing_of(needed).as_slice() {
+
+    match list_missing(needed).as_slice() {
         [] => Ok(()),
         left => Err(TaskError::StillMissing { packages: left.join(" ") }),
     }
+}
+
+/// Lists the packages whose programs are missing.
+fn list_missing(needed: &[Program]) -> Vec<&'static str> {
+    let absent = needed.iter().filter(|(program, _)| !has(program));
+    let mut packages: BTreeSet<&str> = absent.map(|(_, package)| *package).collect();
+    // In older releases, docker.io contains the client.
+    if packages.contains("docker-cli") && !succeeds("apt-cache", &["show", "docker-cli"]) {
+        packages.remove("docker-cli");
+        packages.insert("docker.io");
+    }
+    Vec::from_iter(packages)
 }
 
 fn apt(arguments: &[&str]) -> Command {
@@ -158,18 +153,41 @@ fn apt(arguments: &[&str]) -> Command {
     command
 }
 
-/// Prevents packages from starting their services. The rig starts the engines that it needs.
-fn run_with_services_off(command: &mut Command) -> Result<()> {
-    let policy = Path::new("/usr/sbin/policy-rc.d");
-    if policy.exists() || Path::new("/run/systemd/system").exists() {
-        return run(command);
+/// Runs an installation whose services start neither now nor at the next boot. The tests start the engines and servers
+/// that they need, and a registry or a firewall that nobody asked for must not run on a developer's machine.
+fn run_with_services_off(install: &mut Command) -> Result<()> {
+    if Path::new("/run/systemd/system").exists() {
+        return run_with_units_off(install);
     }
-    let file =
-        |source| TaskError::File { operation: "write", path: policy.display().to_string(), source };
-    std::fs::write(policy, "#!/bin/sh\nexit 101\n").map_err(file)?;
-    let executable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-    std::fs::set_permissions(policy, executable).map_err(file)?;
-    let outcome = run(command);
-    std::fs::remove_file(policy).map_err(file)?;
-    outcome
+    let policy = Path::new("/usr/sbin/policy-rc.d");
+    if policy.exists() {
+        return run(install);
+    }
+
+    fs::write(policy, "#!/bin/sh\nexit 101\n").map_err(file_error("write", policy))?;
+    let executable = fs::Permissions::from_mode(0o755);
+    fs::set_permissions(policy, executable).map_err(file_error("write", policy))?;
+    let installed = run(install);
+    fs::remove_file(policy).map_err(file_error("remove", policy))?;
+    installed
+}
+
+fn run_with_units_off(install: &mut Command) -> Result<()> {
+    let enabled_before = list_enabled_units()?;
+    // This makes `systemctl start` do nothing. Unlike a policy file, it cannot outlast an interrupted run.
+    let installed = run(install.env("SYSTEMD_OFFLINE", "1"));
+
+    // A failed installation can have enabled units, too.
+    let enabled = list_enabled_units()?;
+    let added = Vec::from_iter(enabled.difference(&enabled_before));
+    if !added.is_empty() {
+        run(Command::new("systemctl").args(["disable", "--quiet"]).args(added))?;
+    }
+    installed
+}
+
+fn list_enabled_units() -> Result<BTreeSet<String>> {
+    let mut systemctl = Command::new("systemctl");
+    let table = systemctl.args(["list-unit-files", "--state=enabled", "--no-legend"]).text()?;
+    Ok(table.lines().filter_map(|row| row.split_whitespace().next()).map(str::to_owned).collect())
 }

@@ -48,7 +48,7 @@ impl Demo {
         if self.down {
             return Ok(Rig::open(NAME)?.down()?);
         }
-        setup::install_for_tests(false)?;
+        setup::install_for_tests()?;
         let (_, binaries) = build::binaries(BuildKind::Shipped)?;
         if self.record {
             setup::install_all(&recording::PROGRAMS)?;

@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
@@ -11,10 +10,11 @@ use serde_json::Value;
 
 use super::{list::Mutant, notes::Notes, switches::SwitchedFile, trial::Test};
 use crate::{
-    error::{Result, TaskError, file_error},
+    error::{Result, TaskError},
     machine::{cargo, line, workspace},
-    programs::{git, output},
+    programs::output,
     say,
+    sources::{read_sources, write_if_changed},
 };
 
 /// The test programs that run, by the names of their targets.
@@ -113,14 +113,6 @@ impl MutatedTree {
     }
 }
 
-/// Reads the files of the workspace, by their relative paths.
-fn read_sources() -> Result<BTreeMap<String, Vec<u8>>> {
-    let names = git(&["ls-files", "--cached", "--others", "--exclude-standard"])?;
-    // A file may have been deleted since the last commit.
-    let read = |name: &str| Some((name.to_owned(), fs::read(workspace().join(name)).ok()?));
-    Ok(names.lines().filter_map(read).collect())
-}
-
 /// The messages of cargo. Warnings are not shown, because mutants cause thousands.
 struct Compilation {
     messages: Vec<Value>,
@@ -165,15 +157,4 @@ fn blame(error: &Value, files: &BTreeMap<String, SwitchedFile>) -> Option<u64> {
     }
     let byte = usize::try_from(span["byte_start"].as_u64()?).ok()?;
     files.get(span["file_name"].as_str()?)?.find_mutant(byte)
-}
-
-/// Leaves a file with this content alone, so that cargo does not compile it again.
-fn write_if_changed(path: &Path, content: &[u8]) -> Result<()> {
-    if fs::read(path).is_ok_and(|present| present == content) {
-        return Ok(());
-    }
-    if let Some(directory) = path.parent() {
-        fs::create_dir_all(directory).map_err(file_error("create", directory))?;
-    }
-    fs::write(path, content).map_err(file_error("write", path))
 }

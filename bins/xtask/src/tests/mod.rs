@@ -1,7 +1,6 @@
 //! Implements `test`, which runs a tier of tests and names those that it leaves out.
 
 mod rig;
-mod scripts;
 mod tier;
 
 use std::{num::NonZeroUsize, panic::resume_unwind, path::Path, thread};
@@ -17,7 +16,8 @@ use crate::{
     build::BuildKind,
     demo, dist,
     error::{Result, TaskError},
-    machine::{cargo, has, is_root, is_started_by_cargo, run, succeeds, target},
+    lint,
+    machine::{cargo, has, is_root, run, target},
     programs::{self, program},
     released, say, setup,
     steps::{CheckStep, run_step, step, summarize},
@@ -25,30 +25,8 @@ use crate::{
 
 /// The examples that end by themselves. `scale-by-queue` has tests that run it.
 const EXAMPLES: &[&str] = &["embed-node", "three-nodes", "custom-runtime", "deploy-from-rust"];
-const LINTS: &[&str] = &["clippy", "-q", "--workspace", "--all-targets", "--", "-D", "warnings"];
-/// The programs with the features that are shipped, which the tests do not build. With these features, cargo compiles the C
-/// code of zstd again. It never runs, so it need not be optimised.
-const SHIPPED_LINTS: &[&str] = &[
-    "clippy",
-    "-q",
-    "--config=profile.dev.package.zstd-sys.opt-level=0",
-    "--package=jaco-cli",
-    "--package=jacod",
-    "--",
-    "-D",
-    "warnings",
-];
-/// The client as programs on the local socket build it.
-const LOCAL_CLIENT_LINTS: &[&str] =
-    &["clippy", "-q", "-p", "jaco-client", "--no-default-features", "--", "-D", "warnings"];
 /// The engine without its optional parts. Many dependencies are compiled again, so it needs `--all`.
-const SMALL_ENGINE_LINTS: &[&str] =
-    &["clippy", "-q", "-p", "jaco-engine", "--no-default-features", "--", "-D", "warnings"];
-const SMALL_ENGINE_TESTS: &[&str] =
-    &["test", "-q", "-p", "jaco-engine", "--no-default-features", "--test", "left_out"];
-/// With the examples, dependencies have the same features as for [`LINTS`], and are checked only once.
-const RUSTDOC: &[&str] =
-    &["doc", "-q", "--workspace", "--no-deps", "--lib", "--examples", "--keep-going"];
+const SMALL_ENGINE: &[&str] = &["--package=jaco-engine", "--no-default-features"];
 /// The name of the step that every tier has.
 const IN_PROCESS: &str = "Tests in process, generated files, example stacks";
 /// Number of new seeds to simulate. It is not a time, because background checks get little of the processor.
@@ -58,7 +36,7 @@ const LOWEST_PRIORITY: i32 = 19;
 
 #[derive(Args)]
 pub(crate) struct Test {
-    /// Runs only the formatting check and the tests in process; needs no root and installs nothing
+    /// Runs only the tests in process, which need neither root nor Docker
     #[arg(long, conflicts_with_all = ["all", "only_rig", "shipped", "sim_minutes", "scenarios"])]
     quick: bool,
     /// Also runs every scenario, the newest engine, the packages and the upgrades from the releases
@@ -110,20 +88,45 @@ impl Test {
         if !self.only_rig {
             say::note(&self.tier().describe_duration());
             say::note(&format!("random cases: repeat them with --seed {seed}"));
-            steps.push(step("Formatting", || run(&mut cargo(&["fmt", "--all", "--check"]))));
+        }
+        // Without its tools, a test would fail much later, and for a reason that is harder to see.
+        self.install()?;
+        if !self.only_rig {
             steps.push(run_step("Building the tests", programs::build));
         }
         if self.quick {
             tell_what_is_skipped();
             steps.push(step(IN_PROCESS, || run(&mut programs::all_tests(seed, false))));
         } else {
-            let skipped = if self.no_rig { Some("--no-rig".to_owned()) } else { rig_obstacle() };
-            steps.extend(self.run_with_rig(seed, skipped.as_deref()));
+            let skipped = self.find_rig_obstacle();
+            steps.extend(self.run_with_rig(seed, skipped));
             if let Some(reason) = skipped {
                 left_out.push(format!("the rig: {reason}"));
             }
         }
         summarize(&steps, &left_out)
+    }
+
+    /// Installs what the selected tests need. Tests that need root are skipped without it, so their tools are not needed.
+    fn install(&self) -> Result<()> {
+        if self.quick || !is_root() {
+            setup::install_all(setup::QUICK_TEST_PROGRAMS)
+        } else if self.no_rig {
+            setup::install_for_tests()
+        } else {
+            setup::prepare_tests(self.all)
+        }
+    }
+
+    /// Returns the reason why the rig does not run, if there is one.
+    fn find_rig_obstacle(&self) -> Option<&'static str> {
+        if self.no_rig {
+            Some("--no-rig")
+        } else if !is_root() {
+            Some("not root")
+        } else {
+            None
+        }
     }
 
     /// Runs the steps of the higher tiers. `skipped` is the reason why the rig does not run, if there is one.
@@ -215,13 +218,12 @@ impl Test {
         if let Err(error) = rustix::process::nice(LOWEST_PRIORITY) {
             say::note(&format!("the background checks run at full priority: {error}"));
         }
-        // First those that cargo does not start: the tests in process begin with a look at what is built.
-        let mut steps = vec![step("Shell scripts", scripts::check)];
+        let mut steps = Vec::new();
         if self.all {
             steps.push(step("Packages", packages));
             steps.push(step("The engine without optional parts", || {
-                run(&mut cargo(SMALL_ENGINE_LINTS))?;
-                run(&mut cargo(SMALL_ENGINE_TESTS))
+                lint::run_clippy(SMALL_ENGINE)?;
+                run(cargo(&["test", "-q", "--test=left_out"]).args(SMALL_ENGINE))
             }));
         }
         if self.sim_minutes.is_none_or(|minutes| minutes > 0.0) {
@@ -230,22 +232,6 @@ impl Test {
         steps.push(step("Documentation tests", || {
             run(&mut cargo(&["test", "-q", "--workspace", "--doc"]))
         }));
-        steps.push(step("Rustdoc", || run(cargo(RUSTDOC).env("RUSTDOCFLAGS", "-D warnings"))));
-        // Alone, this program has other features than in the whole workspace. `cargo xtask` has just built it so.
-        if !is_started_by_cargo() {
-            steps.push(step("The developer commands alone", || {
-                run(&mut cargo(&["check", "-q", "--package", "xtask"]))
-            }));
-        }
-        if succeeds("cargo", &["clippy", "--version"]) {
-            steps.push(step("Lints", || run(&mut cargo(LINTS))));
-            steps.push(step("Lints of what is shipped", || run(&mut cargo(SHIPPED_LINTS))));
-            steps.push(step("Lints of the client without TLS", || {
-                run(&mut cargo(LOCAL_CLIENT_LINTS))
-            }));
-        } else {
-            say::loud("SKIPPED the lints: `rustup component add clippy`");
-        }
         steps
     }
 }
@@ -300,12 +286,4 @@ fn tell_what_is_skipped() {
     if !is_root() || !Path::new("/dev/net/tun").exists() {
         say::loud("SKIPPED the mesh in user space: it needs root and /dev/net/tun");
     }
-}
-
-/// Returns the reason why the rig cannot run here, if there is one.
-fn rig_obstacle() -> Option<String> {
-    if !is_root() {
-        return Some("not root".to_owned());
-    }
-    setup::install_if_possible().err()
 }

@@ -20,12 +20,15 @@ pub(super) const CORE_SCENARIOS: &[&str] = &[
     "a_domain_comes_to_its_certificate",                // ingress and ACME
 ];
 
+/// The checks that no tier includes.
+const LINTS: &str = "formatting, clippy, rustdoc, scripts: `cargo xtask lint`";
+
 /// A selection of tests. Each tier includes the previous one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Tier {
-    /// Formatting, tests in process and generated files.
+    /// Tests in process and generated files.
     Quick,
-    /// Also lints, the simulator, one engine and the core scenarios.
+    /// Also the simulator, one engine and the core scenarios.
     Standard,
     /// Also all scenarios, all engines, packages and upgrades.
     All,
@@ -48,11 +51,7 @@ impl Tier {
     /// Describes the checks of the higher tiers, each with its command.
     pub(super) fn list_left_out(self) -> Vec<String> {
         let higher = [
-            (
-                Self::Quick,
-                "lints, rustdoc, simulator, demo, core scenarios: \
-                 `cargo xtask test`",
-            ),
+            (Self::Quick, "simulator, demo, core scenarios: `cargo xtask test`"),
             (
                 Self::Standard,
                 "other scenarios, newest engine, packages, upgrades from the releases: \
@@ -64,7 +63,8 @@ impl Tier {
             ),
         ];
         let left_out = higher.into_iter().filter(|(below, _)| self <= *below);
-        left_out.map(|(_, checks)| checks.to_owned()).collect()
+        let checks = left_out.map(|(_, checks)| checks).chain([LINTS]);
+        checks.map(str::to_owned).collect()
     }
 }
 
@@ -75,7 +75,7 @@ mod tests {
     #[test]
     fn each_tier_names_the_commands_for_the_rest() {
         let counts = [Tier::Quick, Tier::Standard, Tier::All].map(|t| t.list_left_out().len());
-        assert_eq!(counts, [3, 2, 1]);
+        assert_eq!(counts, [4, 3, 2]);
         assert!(Tier::Standard.list_left_out()[0].ends_with("`cargo xtask test --all`"));
     }
 }
