@@ -2,6 +2,7 @@
 
 use std::{fs, path::Path, path::PathBuf, process::Command};
 
+use clap::Args;
 use jaco_harness::Binaries;
 
 use crate::{
@@ -18,10 +19,24 @@ const FIRST_SHIPPED_BUILD_MINUTES: u32 = 30;
 /// The ways to build `jaco` and `jacod`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BuildKind {
-    /// As they are shipped: for people, benchmarks and tests of limits.
+    /// As they are shipped: for benchmarks and tests of limits.
     Shipped,
     /// With the tests, so that nothing is compiled twice. Assertions and checks of overflows are on.
     Tested,
+}
+
+/// The option of the commands that run on the build of the tests by default.
+#[derive(Args)]
+pub(crate) struct BuildChoice {
+    /// Runs jaco and jacod as they are shipped, which takes another, longer build.
+    #[arg(long)]
+    release: bool,
+}
+
+impl BuildChoice {
+    pub(crate) fn kind(&self) -> BuildKind {
+        if self.release { BuildKind::Shipped } else { BuildKind::Tested }
+    }
 }
 
 /// Builds `jaco`, `jacod` and the shop's static binary into one directory, unless `JACO_BIN_DIR` names
@@ -40,7 +55,7 @@ pub(crate) fn binaries(kind: BuildKind) -> Result<(PathBuf, Binaries)> {
             target().join("dist")
         }
         BuildKind::Tested => {
-            programs::build()?;
+            programs::build_jaco()?;
             target().join("debug")
         }
     };

@@ -13,7 +13,8 @@ use std::{
 use crate::{
     error::{Result, TaskError},
     machine::{cargo, cargo_home_has, has, line, run, target, workspace},
-    progress::announce_first_build,
+    progress::{announce_first_build, with_reminders},
+    setup,
 };
 
 /// Selects everything but the benchmarks, which only the lints check.
@@ -23,21 +24,35 @@ const TARGETS: &[&str] = &["--workspace", "--lib", "--bins", "--tests", "--examp
 /// those that do not.
 pub(crate) const TESTS_PER_CORE: usize = 3;
 
+/// Selects `jaco` and `jacod`. With any example, their dependencies have the same features as for [`TARGETS`].
+const JACO_TARGETS: &[&str] =
+    &["--workspace", "--bin=jaco", "--bin=jacod", "--example=reverse_proxy"];
+
 /// Time for [`build`] in an empty build directory on two cores.
 const FIRST_BUILD_MINUTES: u32 = 17;
 
 /// Builds everything that the tests need.
 pub(crate) fn build() -> Result<()> {
-    announce_first_build(&target().join("debug/jacod"), FIRST_BUILD_MINUTES);
-    run(&mut build_command())
+    build_targets(TARGETS)
 }
 
-fn build_command() -> Command {
+/// Builds `jaco` and `jacod` as [`build`] does, so that the tests need not compile them again.
+pub(crate) fn build_jaco() -> Result<()> {
+    with_reminders("Building jaco and jacod", || build_targets(JACO_TARGETS))
+}
+
+fn build_targets(targets: &[&str]) -> Result<()> {
+    setup::install_all(setup::BUILD_PROGRAMS)?;
+    announce_first_build(&target().join("debug/jacod"), FIRST_BUILD_MINUTES);
+    run(&mut build_command(targets))
+}
+
+fn build_command(targets: &[&str]) -> Command {
     let mut build = cargo(&["build"]);
     if env::var_os("RUSTC_WRAPPER").is_none() {
         build.env("RUSTC_WRAPPER", workspace().join(".cargo/unoptimised-tests"));
     }
-    build.args(TARGETS);
+    build.args(targets);
     build
 }
 
@@ -75,7 +90,7 @@ pub(crate) fn all_tests(seed: u32, with_simulator: bool) -> Command {
 /// with other features.
 pub(crate) fn find_test(directory: &str, name: &str) -> Result<Command> {
     let directory = workspace().join(directory);
-    let output = output(build_command().arg("--message-format=json"))?;
+    let output = output(build_command(TARGETS).arg("--message-format=json"))?;
     let mut built = output.lines().filter_map(|line| executable(line, &directory));
     let missing = || TaskError::Check { what: format!("cargo has not built the test {name}") };
     let (_, path) = built.find(|(built, _)| built == name).ok_or_else(missing)?;

@@ -8,7 +8,7 @@ use jaco_harness::{
 };
 
 use crate::{
-    build::{self, BuildKind},
+    build::{self, BuildChoice, BuildKind},
     error::{Result, TaskError},
     machine::is_root,
     say, setup,
@@ -26,6 +26,8 @@ pub(crate) enum Rig {
         /// Creates a cluster of all hosts.
         #[arg(long)]
         form: bool,
+        #[command(flatten)]
+        build: BuildChoice,
     },
     /// Runs a command in a host's network, with the environment variables for its engine and daemon.
     Exec {
@@ -76,7 +78,7 @@ impl Rig {
             return Err(TaskError::NotRoot { what: "the rig" });
         }
         match self {
-            Self::Up { hosts, form } => up(*hosts, *form),
+            Self::Up { hosts, form, build } => up(*hosts, *form, build.kind()),
             Self::Exec { host, command } => exec(*host, command),
             Self::Cut { host } => on(*host, |cluster, n| cluster.rig().host(n).cut()),
             Self::Heal { host } => on(*host, |cluster, n| cluster.rig().host(n).heal()),
@@ -95,9 +97,9 @@ impl Rig {
     }
 }
 
-fn up(hosts: u8, form: bool) -> Result<()> {
+fn up(hosts: u8, form: bool, kind: BuildKind) -> Result<()> {
     setup::install()?;
-    let (_, binaries) = build::binaries(BuildKind::Shipped)?;
+    let (_, binaries) = build::binaries(kind)?;
     let mut cluster = start_kept_cluster(NAME, hosts, binaries)?;
     cluster.start()?;
     cluster.detach();

@@ -10,7 +10,7 @@ use jaco_harness::{
 };
 
 use crate::{
-    build::{self, BuildKind},
+    build::{self, BuildChoice},
     error::{Result, TaskError},
     machine::{is_root, workspace},
     rig::{start_cluster, start_kept_cluster},
@@ -26,6 +26,12 @@ services:
 routes:
   - { domain: hello.example, service: web, port: 8080 }
 ";
+/// The arguments of `jaco` with which the demo ends, each with its effect.
+const NEXT_COMMANDS: &[(&str, &str)] = &[
+    ("status", "shows each replica and its node"),
+    ("scale hello/web=6 --wait", "adds replicas; watch them in the dashboard"),
+    ("logs shop/worker", "reads the logs of another host"),
+];
 
 #[derive(Args)]
 pub(crate) struct Demo {
@@ -38,6 +44,8 @@ pub(crate) struct Demo {
     /// Runs the demo unattended, and records the animation of the README.
     #[arg(long, conflicts_with_all = ["down", "check"])]
     record: bool,
+    #[command(flatten)]
+    build: BuildChoice,
 }
 
 impl Demo {
@@ -49,7 +57,7 @@ impl Demo {
             return Ok(Rig::open(NAME)?.down()?);
         }
         setup::install_for_tests()?;
-        let (_, binaries) = build::binaries(BuildKind::Shipped)?;
+        let (_, binaries) = build::binaries(self.build.kind())?;
         if self.record {
             setup::install_all(&recording::PROGRAMS)?;
             return run_unattended(binaries, recording::record);
@@ -60,12 +68,12 @@ impl Demo {
         let mut cluster = start_kept_cluster(NAME, HOSTS, binaries)?;
         run_demo(&mut cluster).inspect_err(|_| say::note(&cluster.report()))?;
         cluster.detach();
-        print_next_steps(&cluster);
         showcase::start_visitors(&cluster)?.detach();
         let (mut dashboard, link) = showcase::start_dashboard(&cluster, &cluster.cli(0))?;
         dashboard.detach();
         say::step("Open the dashboard. The link works once; `jaco dashboard` prints another");
-        say::data(&format!("{link}\n"));
+        say::data(&link);
+        print_next_steps(&cluster);
         Ok(())
     }
 }
@@ -75,6 +83,9 @@ pub(crate) fn check(binaries: Binaries) -> Result<()> {
     run_unattended(binaries, |cluster| {
         // It only has to start, and ends when it is dropped.
         drop(showcase::start_dashboard(cluster, &cluster.cli(0))?);
+        for (arguments, _) in NEXT_COMMANDS {
+            cluster.cli(0).run(&Vec::from_iter(arguments.split(' ')))?;
+        }
         delete_stacks(cluster)
     })
 }
@@ -327,16 +338,17 @@ fn list_leftovers(engine: &Engine) -> Result<Vec<String>> {
 }
 
 fn print_next_steps(cluster: &Cluster) {
-    say::step("The demo is running. Try these commands:");
-    let sockets = cluster.nodes().iter().map(|node| {
-        format!("  export JACO_SOCKET={}     # {}\n", node.socket().display(), node.name())
-    });
-    say::note(&format!(
-        "{sockets}  export PATH={bin}:$PATH\n\
-         \x20 jaco status\n  jaco node list\n  jaco logs shop/worker -f\n\
-         \x20 jaco scale hello/web=9\n  jaco volume list\n\
-         \n  cargo xtask demo --down     # removes everything\n",
-        sockets = sockets.collect::<String>(),
-        bin = build::shelf().display(),
+    say::step("The demo keeps running until `cargo xtask demo --down`. Connect this shell to it:");
+    let programs = build::shelf();
+    let socket = cluster.node(0).socket();
+    say::data(&format!(
+        "  export PATH={}:$PATH JACO_SOCKET={}",
+        programs.display(),
+        socket.display()
     ));
+
+    say::step("Then try these commands:");
+    for (arguments, effect) in NEXT_COMMANDS {
+        say::data(&format!("  jaco {arguments:<26} # {effect}"));
+    }
 }
