@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [licenses, advisories, semver, crates, simulator, tests, shipped, compose, install, mesh, fuzz]
+        step: [licenses, advisories, lints, programs, relay, crates, simulator, tests, shipped, compose, install, mesh, fuzz]
     # ci.yml explains the runner and the container.
     runs-on: ${{ vars.RIG_RUNNER || 'ubuntu-24.04' }}
     container:
@@ -29,17 +29,19 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-          # The upgrade tests need the commits of earlier releases.
+          # The upgrade tests and the step `programs` need the commits of earlier releases.
           fetch-depth: 0
       - uses: ./.github/actions/toolchain
       - uses: taiki-e/install-action@v2
         with:
-          tool: cargo-deny,cargo-semver-checks
+          tool: cargo-deny
       - if: matrix.step == 'fuzz'
         run: cargo install --locked cargo-fuzz
       - if: matrix.step == 'tests' || matrix.step == 'shipped'
         uses: ./.github/actions/scenario-tools
-      - run: cargo xtask release-check ${{ matrix.step }}
+      - if: matrix.step == 'advisories'
+        run: git clone --depth 1 https://github.com/RustSec/advisory-db /tmp/advisory-db
+      - run: cargo xtask release-check --advisory-db /tmp/advisory-db ${{ matrix.step }}
 
   # Each architecture is built natively, and without a cache, so that a release depends only on its commit.
   aarch64:

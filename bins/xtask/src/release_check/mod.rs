@@ -1,8 +1,11 @@
 //! Implements `release-check`, which runs every check that the project has.
 
+mod advisories;
+mod programs;
+mod relay;
 mod step;
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::PathBuf};
 
 use clap::{Args, ValueEnum};
 use jaco_harness::PassedChecks;
@@ -23,6 +26,9 @@ pub(crate) struct ReleaseCheck {
     /// Shows which steps have passed for this commit, and runs nothing.
     #[arg(long)]
     list: bool,
+    /// A clone of RustSec's advisory-db. Without one, the step `advisories` is left out.
+    #[arg(long, value_name = "DIRECTORY")]
+    advisory_db: Option<PathBuf>,
 }
 
 impl ReleaseCheck {
@@ -38,15 +44,36 @@ impl ReleaseCheck {
             return Ok(());
         }
 
-        require_tools(selected)?;
+        let mut steps = selected.to_vec();
+        if self.advisory_db.is_none() {
+            steps.retain(|step| *step != ReleaseStep::Advisories);
+        }
+        require_tools(&steps)?;
         let mut results = Vec::new();
-        for step in selected {
-            results.push(resume(&passed, &step.name(), || run_commands(*step, &passed)));
+        for step in &steps {
+            results.push(resume(&passed, &step.name(), || self.run_step(*step, &passed)));
         }
 
-        let others = all.iter().filter(|step| !selected.contains(step)).map(|step| step.name());
-        summarize(&results, &Vec::from_iter(others.filter(|name| !passed.contains(name))))
+        let is_open = |step: &&ReleaseStep| !steps.contains(step) && !passed.contains(&step.name());
+        summarize(&results, &Vec::from_iter(all.iter().filter(is_open).map(describe_left_out)))
     }
+
+    fn run_step(&self, step: ReleaseStep, passed: &PassedChecks) -> Result<()> {
+        match (step, &self.advisory_db) {
+            (ReleaseStep::Advisories, Some(database)) => advisories::check(database),
+            (ReleaseStep::Programs, _) => programs::check(),
+            (ReleaseStep::Relay, _) => relay::check(),
+            _ => run_commands(step, passed),
+        }
+    }
+}
+
+fn describe_left_out(step: &ReleaseStep) -> String {
+    if *step == ReleaseStep::Advisories {
+        let url = advisories::DATABASE_URL;
+        return format!("advisories: clone {url}, and name the directory with --advisory-db");
+    }
+    step.name()
 }
 
 fn run_commands(step: ReleaseStep, passed: &PassedChecks) -> Result<()> {

@@ -2,22 +2,19 @@
 
 use clap::ValueEnum;
 
-use crate::released::LATEST_RELEASE;
-
-/// The crates that `cargo semver-checks` can compare. It does not follow the re-exports of the others, which the test
-/// "Released items" checks.
-const COMPARED_CRATES: &str =
-    "-p jaco-backup -p jaco-client -p jaco-ingress -p jaco-net -p jaco-runtime";
-
 /// A part of the check. No step needs another, so each can run on a machine of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum ReleaseStep {
     /// The licenses and sources of the dependencies
     Licenses,
-    /// RustSec's advisories; needs access to GitHub
+    /// RustSec's advisories; needs --advisory-db
     Advisories,
-    /// The public API against the latest release
-    Semver,
+    /// Formatting, clippy, rustdoc and scripts
+    Lints,
+    /// The examples and READMEs of the latest release, with today's crates
+    Programs,
+    /// The committed binaries of the relay, against their source
+    Relay,
     /// The published crates, with the locked and the newest dependencies
     Crates,
     /// 1,000 seeds of faults, and 100 of each kind of simulation
@@ -41,14 +38,12 @@ impl ReleaseStep {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// Returns the arguments of each call of cargo, separated by spaces.
-    pub(super) fn list_commands(self) -> Vec<String> {
-        let commands: &[&str] = match self {
+    /// Returns the arguments of each call of cargo, separated by spaces. Steps that have a module of their own have none.
+    pub(super) fn list_commands(self) -> &'static [&'static str] {
+        match self {
+            Self::Advisories | Self::Programs | Self::Relay => &[],
             Self::Licenses => &["deny check bans licenses sources"],
-            Self::Advisories => &["deny check advisories"],
-            Self::Semver => {
-                &[&format!("semver-checks --baseline-rev {LATEST_RELEASE} {COMPARED_CRATES}")]
-            }
+            Self::Lints => &["xtask lint"],
             Self::Crates => &["xtask package", "xtask newest-dependencies"],
             Self::Simulator => &[
                 "run --release -p jaco-sim -- --seeds=1..1001 --keep-going",
@@ -63,15 +58,13 @@ impl ReleaseStep {
             Self::Install => &["xtask dist", "xtask vm install"],
             Self::Mesh => &["xtask vm mesh"],
             Self::Fuzz => &["xtask fuzz"],
-        };
-        commands.iter().map(ToString::to_string).collect()
+        }
     }
 
     /// Returns the subcommand of cargo that must be installed, if there is one.
     pub(super) fn cargo_tool(self) -> Option<&'static str> {
         match self {
             Self::Licenses | Self::Advisories => Some("cargo-deny"),
-            Self::Semver => Some("cargo-semver-checks"),
             Self::Fuzz => Some("cargo-fuzz"),
             _ => None,
         }
