@@ -3,7 +3,7 @@
 //! The daemon turns systemd's watchdog on by itself. `WatchdogSec` in the unit would kill an earlier
 //! version to which the node is rolled back.
 
-use std::{env, path::Path, process::ExitCode, time::Duration};
+use std::{env, io, path::Path, process::ExitCode, time::Duration};
 
 use jaco_engine::node::{Watchdog, fence_after_failure};
 use jaco_raft::clock::SystemClock;
@@ -43,6 +43,8 @@ pub(crate) fn fence(config: &Path, is_explicit: bool) -> ExitCode {
         return ExitCode::SUCCESS;
     }
 
+    // The journal must say why containers are killed that do not fail over.
+    tracing_subscriber::fmt().with_writer(io::stderr).with_ansi(false).init();
     match kill_overdue(config, is_explicit) {
         Ok(killed) => {
             for container in killed {

@@ -34,6 +34,8 @@ use serde::{Deserialize, Serialize};
 
 use super::error::NodeError;
 
+const NODE_DIRECTORY: &str = "node";
+
 /// The data directory of this node. It stays locked while this value exists.
 #[derive(Debug)]
 pub(crate) struct DataDirectory {
@@ -108,7 +110,7 @@ impl DataDirectory {
         self.path.join("raft")
     }
     pub(crate) fn node(&self) -> PathBuf {
-        self.path.join("node")
+        self.path.join(NODE_DIRECTORY)
     }
     pub(crate) fn rejoining(&self) -> PathBuf {
         self.path.join("rejoining")
@@ -150,14 +152,7 @@ impl DataDirectory {
 
     /// Returns the membership of this node, if it has one.
     pub(crate) fn member(&self) -> Result<Option<MemberFile>, NodeError> {
-        let path = member_path(&self.node());
-        match fs::read(&path) {
-            Ok(bytes) => serde_json::from_slice(&bytes)
-                .map(Some)
-                .map_err(|source| NodeError::Damaged { path, source }),
-            Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(source) => Err(NodeError::DataDirectory { operation: "read", path, source }),
-        }
+        read_member(&self.path)
     }
 
     /// Saves the membership of this node.
@@ -174,7 +169,7 @@ impl DataDirectory {
     /// Replaces the membership and its raft log by the decided one, if there is one. Keeps everything else.
     pub(crate) fn finish_rejoin(&self) -> Result<(), NodeError> {
         let next = self.rejoining();
-        if !member_path(&next).exists() {
+        if !check_exists(&member_path(&next))? {
             return Ok(());
         }
         self.mark_returned()?;
@@ -211,7 +206,7 @@ impl DataDirectory {
     /// Continues an interrupted [`Self::delete_cluster_data`], if there is one.
     fn continue_deletion(&self) -> Result<(), NodeError> {
         let mark = self.deletion_mark();
-        if !mark.exists() {
+        if !check_exists(&mark)? {
             return Ok(());
         }
         let directories = [
@@ -238,6 +233,27 @@ impl DataDirectory {
     fn deletion_mark(&self) -> PathBuf {
         self.path.join("leaving")
     }
+}
+
+/// Returns the membership of the node with this data directory, without locking it.
+pub(crate) fn read_member(data_dir: &Path) -> Result<Option<MemberFile>, NodeError> {
+    let path = member_path(&data_dir.join(NODE_DIRECTORY));
+    match fs::read(&path) {
+        Ok(bytes) => serde_json::from_slice(&bytes)
+            .map(Some)
+            .map_err(|source| NodeError::Damaged { path, source }),
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(source) => Err(NodeError::DataDirectory { operation: "read", path, source }),
+    }
+}
+
+/// Returns whether a file exists. A failure to find that out is an error.
+fn check_exists(path: &Path) -> Result<bool, NodeError> {
+    path.try_exists().map_err(|source| NodeError::DataDirectory {
+        operation: "read",
+        path: path.to_owned(),
+        source,
+    })
 }
 
 /// Returns the path of the membership among the certificates of a node.
@@ -362,5 +378,18 @@ mod tests {
         assert_eq!(data.member().unwrap(), Some(member));
         fs::write(member_path(&data.node()), "{").unwrap();
         assert!(matches!(data.member(), Err(NodeError::Damaged { .. })));
+    }
+
+    #[test]
+    fn a_mark_that_cannot_be_examined_is_not_an_absent_one() {
+        for mark in ["leaving", "rejoining"] {
+            let dir = tempfile::tempdir().unwrap();
+            std::os::unix::fs::symlink(mark, dir.path().join(mark)).unwrap();
+
+            let opened = DataDirectory::open(dir.path()).and_then(|data| data.finish_rejoin());
+            let is_refused =
+                matches!(opened, Err(NodeError::DataDirectory { operation: "read", .. }));
+            assert!(is_refused, "{mark}: {opened:?}");
+        }
     }
 }

@@ -38,8 +38,11 @@ impl VolumeFills {
         Self { directory, filling: tokio::sync::Mutex::default() }
     }
 
-    pub(super) fn has_begun(&self, volume: &str) -> bool {
-        self.directory.as_ref().is_some_and(|directory| directory.join(volume).exists())
+    pub(super) fn has_begun(&self, volume: &str) -> Result<bool, RuntimeError> {
+        let Some(directory) = &self.directory else { return Ok(false) };
+        let operation = "find out whether a volume is completely filled";
+        let found = directory.join(volume).try_exists();
+        found.map_err(|source| RuntimeError::Files { operation, source })
     }
 
     fn begin(&self, volume: &str) -> io::Result<()> {
@@ -95,7 +98,8 @@ impl SharedEngine {
                 continue;
             }
             let _guard = self.fills.filling.lock().await;
-            if !self.fills.has_begun(volume) && !is_empty(&*self.runtime, id, &file.target).await? {
+            if !self.fills.has_begun(volume)? && !is_empty(&*self.runtime, id, &file.target).await?
+            {
                 continue;
             }
             let failed = |source| RuntimeError::Files { operation: "fill a volume", source };
@@ -183,6 +187,13 @@ mod tests {
         assert!(!there("two").await, "it holds data by now");
         engine.fills.begin("jaco_shop_dir.data").unwrap();
         engine.fill_volumes(&id, &spec, &[directory("/data", "two")], &[].into()).await.unwrap();
-        assert!(there("two").await && !engine.fills.has_begun("jaco_shop_dir.data"));
+        assert!(there("two").await && !engine.fills.has_begun("jaco_shop_dir.data").unwrap());
+
+        let marks = scratch.path().join("fills");
+        fs::remove_dir(&marks).unwrap();
+        fs::write(&marks, "").unwrap();
+        let files = [directory("/data", "three")];
+        let filled = engine.fill_volumes(&id, &spec, &files, &[].into()).await;
+        filled.expect_err("the volume may be half filled");
     }
 }

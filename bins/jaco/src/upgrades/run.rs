@@ -86,7 +86,10 @@ impl<H: UpgradedHost> HostUpgrade<'_, H> {
         record.held_before = self.state.is_held(&record.upgrade.from);
         record.held = record.held_before;
         // The daemon removes this file before it writes anything that the version cannot read, and never during an upgrade.
-        let readable = self.state.held_version();
+        let readable = match self.state.held_version() {
+            Ok(readable) => readable,
+            Err(cause) => return self.refuse(record, cause).await,
+        };
         let daemon = match daemon {
             Ok(daemon) => daemon,
             Err(cause) => return self.refuse(record, cause).await,

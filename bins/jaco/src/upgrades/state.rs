@@ -167,14 +167,25 @@ impl UpgradeState {
 
     /// Returns whether the cluster holds the node. `running` is the version that runs now; empty if that is unknown.
     pub(super) fn is_held(&self, running: &str) -> bool {
+        let has_hold = !matches!(self.held_version(), Ok(None));
         // A crash may have left the file of an upgrade that was to end without a hold.
-        self.held_version().is_some() && self.record().is_none_or(|last| last.is_held(running))
+        has_hold && self.record().is_none_or(|last| last.is_held(running))
     }
 
     /// Returns the version that the node reports instead of its own.
-    pub(super) fn held_version(&self) -> Option<String> {
-        let text = fs::read_to_string(self.directory.join("held-version")).ok()?;
-        Some(text.trim().to_owned()).filter(|version| release_numbers(version).is_some())
+    pub(super) fn held_version(&self) -> Result<Option<String>, UpgradeError> {
+        let path = self.directory.join("held-version");
+        let text = match fs::read_to_string(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            read => read.map_err(UpgradeError::file("read", &path))?,
+        };
+
+        if release_numbers(text.trim()).is_none() {
+            let problem = "it contains no version; remove it to finish the upgrade of this node";
+            let source = io::Error::new(io::ErrorKind::InvalidData, problem);
+            return Err(UpgradeError::file("read", &path)(source));
+        }
+        Ok(Some(text.trim().to_owned()))
     }
 
     /// Sets the version that the node reports instead of its own. `None` ends that, for daemons that start later.

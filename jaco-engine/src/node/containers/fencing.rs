@@ -32,7 +32,8 @@ pub(crate) struct Fencing {
 impl Fencing {
     /// Creates the fence. `mark` is the path of a file that exists while the node is fenced.
     pub(crate) fn new(lease: watch::Receiver<Lease>, mark: PathBuf) -> Self {
-        let was_cut_off = mark.exists();
+        // In doubt, the node waits for its first lease.
+        let was_cut_off = mark.try_exists().unwrap_or(true);
         let jobs_end = was_cut_off.then(Instant::now);
         Self { lease, behind: None, jobs_end, was_cut_off, next_change: None, mark }
     }
@@ -222,5 +223,16 @@ mod tests {
 
         leases.send_replace(Lease { granted: Instant::now(), commit: index + 1 });
         assert_eq!(decide(&mut fencing, &world), (true, false));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_cannot_look_for_its_mark_counts_as_cut_off() {
+        let dir = tempfile::tempdir().unwrap();
+        let world = World::new(&["a"]);
+        fs::write(dir.path().join("agent"), "").unwrap();
+
+        let (_leases, lease) = watch::channel(Lease { granted: Instant::now(), commit: 0 });
+        let mut fencing = Fencing::new(lease, dir.path().join("agent/cut-off"));
+        assert_eq!(decide(&mut fencing, &world), (true, true));
     }
 }

@@ -23,7 +23,7 @@ async fn refused(host: &TestHost, options: HostUpgradeOptions) -> (String, Optio
     assert_eq!(host.installed_version(), OLD);
     assert_eq!(host.host.ready_version().as_deref(), Some(OLD));
     assert!(host.host.runs_installed_program());
-    assert_eq!(host.state().held_version(), None);
+    assert_eq!(host.state().held_version().unwrap(), None);
     (failure.record.upgrade.message, failure.cause.code())
 }
 
@@ -38,7 +38,7 @@ async fn a_release_replaces_both_programs() {
     );
     assert_eq!(host.state().record(), Some(record.clone()));
     assert_eq!((record.held, record.user.as_deref()), (false, Some("alice")));
-    assert_eq!(host.state().held_version(), None);
+    assert_eq!(host.state().held_version().unwrap(), None);
 
     let again = host.upgrade(host.options()).await.unwrap();
     assert_eq!(again.upgrade.message, "jaco 0.1.1 runs already");
@@ -173,11 +173,11 @@ async fn the_first_version_returns_only_while_the_data_is_held_for_it() {
     let host = TestHost::new(Version::old(), Version::new(NEW));
     let held = HostUpgradeOptions { hold: true, user: None, ..host.options() };
     assert!(host.upgrade(held).await.unwrap().held);
-    assert_eq!(host.state().held_version().as_deref(), Some(OLD));
+    assert_eq!(host.state().held_version().unwrap().as_deref(), Some(OLD));
     // An upgrade by hand in between does not end the hold of the cluster.
     host.release(Version::new("0.1.2"));
     assert!(host.upgrade(host.options()).await.unwrap().held);
-    assert_eq!(host.state().held_version().as_deref(), Some(OLD));
+    assert_eq!(host.state().held_version().unwrap().as_deref(), Some(OLD));
     host.upgrade(back(&host)).await.unwrap();
     host.release(Version::old());
     let options = HostUpgradeOptions { allow_downgrade: true, ..host.options() };
@@ -186,7 +186,21 @@ async fn the_first_version_returns_only_while_the_data_is_held_for_it() {
         (host.installed_version(), host.host.ready_version()),
         (OLD.into(), Some(OLD.into()))
     );
-    assert_eq!(host.state().held_version(), None, "it is back at the held version");
+    assert_eq!(host.state().held_version().unwrap(), None, "it is back at the held version");
+}
+
+#[tokio::test]
+async fn a_hold_that_cannot_be_read_is_not_replaced() {
+    let host = TestHost::new(Version::new(OLD), Version::new(NEW));
+    let held = HostUpgradeOptions { hold: true, user: None, ..host.options() };
+    host.upgrade(held).await.unwrap();
+    host.state().hold(Some("damaged")).unwrap();
+
+    host.release(Version::new("0.1.2"));
+    let failure = host.upgrade(host.options()).await.unwrap_err();
+    assert!(failure.record.upgrade.message.contains("held-version"), "{failure:?}");
+    assert!(failure.record.held, "the daemon would end the hold otherwise");
+    assert_eq!(host.installed_version(), NEW);
 }
 
 #[tokio::test]
@@ -199,7 +213,7 @@ async fn an_interrupted_way_back_leaves_the_node_held() {
     assert!(!host.state().record().unwrap().held);
     host.release(Version::new("0.1.2"));
     assert!(host.upgrade(host.options()).await.unwrap().held);
-    assert_eq!(host.state().held_version().as_deref(), Some(OLD));
+    assert_eq!(host.state().held_version().unwrap().as_deref(), Some(OLD));
 }
 
 /// Checks a host after its upgrade was killed: it runs one version after a reboot, and the command continues.
@@ -214,7 +228,7 @@ async fn continue_after_kill(host: &TestHost, step: usize, reboots: bool) -> Sto
     assert_eq!(host.installed_version(), NEW, "after step {step}");
     assert_eq!(host.host.ready_version().as_deref(), Some(NEW), "after step {step}");
     assert!(host.host.runs_installed_program(), "after step {step}");
-    assert_eq!(host.state().held_version(), None, "after step {step}");
+    assert_eq!(host.state().held_version().unwrap(), None, "after step {step}");
     record
 }
 

@@ -9,10 +9,16 @@ use std::{
     time::Duration,
 };
 
-use jaco_model::model::{ClusterId, Span};
+use jaco_model::model::{COPIES_VOLUME_PREFIX, ClusterId, Span};
 use jaco_raft::clock::Clock;
-use jaco_runtime::{ContainerRuntime, RuntimeError, spec::replica_labels};
+use jaco_runtime::{
+    ContainerRuntime, RuntimeError,
+    container::ContainerSummary,
+    spec::{cluster_labels, replica_labels},
+};
 use serde::{Deserialize, Serialize};
+
+use crate::node::data_dir::read_member;
 
 /// The time that a daemon needs after a failure until it fences by itself.
 const RESTART_TIME: Duration = Duration::from_secs(5);
@@ -96,29 +102,28 @@ impl FenceRecordFile {
 /// Kills the containers that a failed daemon would have to fence before its successor can. Returns
 /// their names. A service manager calls this whenever the daemon has ended.
 ///
+/// If the deadlines cannot be read, this kills all of the node's containers that write to data.
+///
 /// # Errors
-/// The error of the engine.
+/// The error of the engine, or the caller may not read the data directory.
 pub async fn fence_after_failure(
     data_dir: &Path,
     runtime: &dyn ContainerRuntime,
     clock: &dyn Clock,
 ) -> Result<Vec<String>, RuntimeError> {
-    let record = match FenceRecordFile::in_data_dir(data_dir).read() {
-        Ok(Some(record)) => record,
-        Ok(None) => return Ok(Vec::new()),
+    let mut containers = match FenceRecordFile::in_data_dir(data_dir).read() {
+        Ok(Some(record)) => list_overdue(&record, runtime, clock).await?,
+        Ok(None) => Vec::new(),
+        // The caller is not the service manager, and the daemon may be running.
+        Err(source) if source.kind() == io::ErrorKind::PermissionDenied => {
+            return Err(RuntimeError::Files { operation: "read agent/fence.json", source });
+        }
         Err(error) => {
-            // Only the state says which replicas fail over, and the next daemon reads it.
-            tracing::error!(%error, "cannot read when to fence; jacod fences at its start");
-            return Ok(Vec::new());
+            // What has damaged the record may also keep the next daemon from starting.
+            tracing::error!(%error, "cannot read when to fence, so all writers are killed");
+            list_writers(data_dir, runtime).await?
         }
     };
-    let now = clock.uptime();
-    let silence = now - record.last_confirmation(now) + RESTART_TIME;
-
-    let mut containers = Vec::new();
-    for (replica, _) in record.delays.iter().filter(|(_, delay)| silence >= delay.to_std()) {
-        containers.extend(runtime.list(&replica_labels(record.cluster, replica)).await?);
-    }
     containers.retain(|container| container.status.is_alive());
 
     // The containers stay, so that the next daemon starts them again if no node has taken over.
@@ -128,6 +133,50 @@ pub async fn fence_after_failure(
         result?;
     }
     Ok(containers.into_iter().map(|container| container.name).collect())
+}
+
+async fn list_overdue(
+    record: &FenceRecord,
+    runtime: &dyn ContainerRuntime,
+    clock: &dyn Clock,
+) -> Result<Vec<ContainerSummary>, RuntimeError> {
+    let now = clock.uptime();
+    let silence = now - record.last_confirmation(now) + RESTART_TIME;
+
+    let mut containers = Vec::new();
+    for (replica, _) in record.delays.iter().filter(|(_, delay)| silence >= delay.to_std()) {
+        containers.extend(runtime.list(&replica_labels(record.cluster, replica)).await?);
+    }
+    Ok(containers)
+}
+
+/// Lists the node's containers that write to data. The engine does not know which ones fail over.
+async fn list_writers(
+    data_dir: &Path,
+    runtime: &dyn ContainerRuntime,
+) -> Result<Vec<ContainerSummary>, RuntimeError> {
+    let clusters = match read_member(data_dir) {
+        Ok(Some(member)) => vec![member.cluster],
+        Ok(None) | Err(_) => list_clusters_with_copies(runtime).await?,
+    };
+    let mut containers = Vec::new();
+    for cluster in clusters {
+        containers.extend(runtime.list(&cluster_labels(cluster)).await?);
+    }
+
+    let mut writers = runtime.running_mounts().await?;
+    writers.retain(|mounts| !mounts.written.is_empty());
+    containers.retain(|container| writers.iter().any(|writer| writer.name == container.name));
+    Ok(containers)
+}
+
+/// Lists the clusters that have a store of copies in the engine, as the source of a copy does.
+async fn list_clusters_with_copies(
+    runtime: &dyn ContainerRuntime,
+) -> Result<Vec<ClusterId>, RuntimeError> {
+    let volumes = runtime.volumes().await?;
+    let ids = volumes.iter().filter_map(|volume| volume.name.strip_prefix(COPIES_VOLUME_PREFIX));
+    Ok(ids.filter_map(|id| id.parse().ok()).collect())
 }
 
 #[cfg(test)]

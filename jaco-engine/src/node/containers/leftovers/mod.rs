@@ -66,7 +66,9 @@ impl LeftoverRemoval {
         caught_up: watch::Receiver<bool>,
         mark: PathBuf,
     ) -> Self {
-        let status = if mark.exists() { LeftoverStatus::Unknown } else { LeftoverStatus::Removed };
+        // A second search for leftovers does no harm.
+        let is_marked = mark.try_exists().unwrap_or(true);
+        let status = if is_marked { LeftoverStatus::Unknown } else { LeftoverStatus::Removed };
         Self { membership, runtime, caught_up, mark, status: watch::Sender::new(status) }
     }
 

@@ -92,7 +92,7 @@ impl VolumeFiles {
             return engine.is_file_written(volume, &mut cache).await;
         }
 
-        if engine.runtime.volume(volume).await?.is_none() || engine.fills.has_begun(volume) {
+        if engine.runtime.volume(volume).await?.is_none() || engine.fills.has_begun(volume)? {
             return Ok(false);
         }
         let Some(path) = engine.find_writable_path(volume).await? else { return Ok(true) };

@@ -96,7 +96,7 @@ impl SharedEngine {
             let Some(path) = self.find_writable_path(name).await? else { continue };
             // An interrupted fill has left files that no fingerprint describes, so it is repeated
             // instead.
-            if self.fills.has_begun(name) {
+            if self.fills.has_begun(name)? {
                 continue;
             }
 
