@@ -23,6 +23,29 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const VERIFY_INTERVAL: Duration = Duration::from_mins(1);
 const FIRST_RETRY_DELAY: Duration = Duration::from_secs(2);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
+/// Two foreign changes within this time count as the work of a rival, which may run every hour.
+const RECURRENCE_TIME: Duration = Duration::from_mins(65);
+
+/// Decides whether something else keeps changing the records. Pure.
+#[derive(Default)]
+struct RivalDetector {
+    overwritten_at: Option<Instant>,
+    /// The time by which a rival's next change would have been noticed.
+    expected_until: Option<Instant>,
+}
+
+impl RivalDetector {
+    /// Takes the result of a verification, and returns whether there is a rival.
+    fn observe(&mut self, is_overwritten: bool, now: Instant) -> bool {
+        if is_overwritten {
+            let period = self.overwritten_at.replace(now).map(|before| now - before);
+            let period = period.filter(|period| *period <= RECURRENCE_TIME);
+            // Each change is noticed up to one interval late, so the next period may seem longer.
+            self.expected_until = period.map(|period| now + period + VERIFY_INTERVAL * 3 / 2);
+        }
+        self.expected_until.is_some_and(|until| now < until)
+    }
+}
 
 /// The records that a name must have.
 #[derive(PartialEq, Eq)]
@@ -37,8 +60,7 @@ pub(super) struct RecordPublisher {
     streaks: NodeStreaks,
     backoff: Backoff,
     has_failed: bool,
-    /// True if the last check has found records that this cluster had not written.
-    was_overwritten: bool,
+    rival: RivalDetector,
     /// The time of the next attempt after a failure, or else of the next verification.
     due_at: Instant,
 }
@@ -53,7 +75,7 @@ impl RecordPublisher {
             streaks,
             backoff,
             has_failed: false,
-            was_overwritten: false,
+            rival: RivalDetector::default(),
             due_at: Instant::now(),
         }
     }
@@ -71,6 +93,7 @@ impl RecordPublisher {
                     }
                 }
                 None => {
+                    self.rival = RivalDetector::default();
                     self.record_overwrite(false);
                     self.record_result(None, Duration::ZERO);
                 }
@@ -120,13 +143,36 @@ impl RecordPublisher {
     }
 
     fn record_overwrite(&mut self, is_overwritten: bool) {
-        self.report.update(|report| report.has_dns_rival = is_overwritten && self.was_overwritten);
-        self.was_overwritten = is_overwritten;
+        let has_rival = self.rival.observe(is_overwritten, Instant::now());
+        self.report.update(|report| report.has_dns_rival = has_rival);
     }
 
     fn record_result(&mut self, failure: Option<String>, delay: Duration) {
         self.has_failed = failure.is_some();
         self.due_at = Instant::now() + delay;
         self.report.update(|report| report.dns_failure = failure);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Verifies the records each minute, and returns the minutes in which a rival is reported.
+    fn list_reported(overwritten: &[u64]) -> Vec<u64> {
+        let began = Instant::now();
+        let mut detector = RivalDetector::default();
+        let observe = |minute: &u64| {
+            detector.observe(overwritten.contains(minute), began + Duration::from_mins(*minute))
+        };
+        (0..200).filter(observe).collect()
+    }
+
+    #[test]
+    fn a_rival_is_reported_from_its_second_change_until_the_next_one_stays_away() {
+        assert_eq!(list_reported(&[3]), [0; 0]);
+        assert_eq!(list_reported(&[3, 100]), [0; 0]);
+        assert_eq!(list_reported(&[3, 4, 5]), Vec::from_iter(4..=7));
+        assert_eq!(list_reported(&[0, 4, 9, 14]), Vec::from_iter(4..=20));
     }
 }

@@ -166,6 +166,8 @@ impl EdgeRun {
         match incident {
             Incident::Drain => self.set_availability(holder, Availability::Active).await,
             Incident::RemovedNodeReturns => self.site.join(holder).await.expect("it was removed"),
+            // The problem lasts until the rival's next change is overdue.
+            Incident::RecordsOverwritten => self.pass(Duration::from_mins(2)).await,
             Incident::Restore => {
                 for at in self.site.hosts().filter(|at| *at != holder) {
                     self.site.join(at).await.expect("the restored node leads");

@@ -130,13 +130,15 @@ impl EdgeRun {
         let leader = self.site.cluster.leader();
         self.note(format_args!("{incident:?} for {time:.1?}; holder {holder}, leader {leader:?}"));
         Box::pin(self.begin(incident, holder)).await;
+        // The rival has just made its last change, and its problem may end from now on.
+        if incident == Incident::RecordsOverwritten {
+            self.check_report(ProblemKind::DnsRecords).await?;
+        }
         self.pass(time).await;
         let successor = self.lan.find_receiver(ADDRESS);
         let records = self.list_records().await;
-        match incident {
-            Incident::Restore => self.check_suspension().await?,
-            Incident::RecordsOverwritten => self.check_report(ProblemKind::DnsRecords).await?,
-            _ => {}
+        if incident == Incident::Restore {
+            self.check_suspension().await?;
         }
 
         self.note(format_args!("  it ends; holder {successor:?}, records {records:?}"));

@@ -69,7 +69,8 @@ fn the_reports_are_true_in_the_first_seeds() {
 
 #[test]
 fn clients_find_the_cluster_in_the_first_seeds() {
-    for seed in 1..=20 {
+    // In seed 7320112, a rival's last change of the DNS records comes just before a verification.
+    for seed in (1..=20).chain([7_320_112]) {
         let ran = run_one(program(), seed, RunKind::Edge).unwrap();
         assert!(ran.ok, "seed {seed}: {}", ran.output);
     }
