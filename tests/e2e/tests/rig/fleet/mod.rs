@@ -14,6 +14,7 @@ pub(crate) mod deleted_images;
 pub(crate) mod doctor;
 pub(crate) mod draining;
 pub(crate) mod edge;
+mod evidence;
 pub(crate) mod hostile;
 pub(crate) mod image_stores;
 pub(crate) mod images;

@@ -5,6 +5,7 @@ use std::{fs, path::PathBuf, time::Instant};
 use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::{ApplicationImage, CliOutput, Load, Target, Targets, Timeout, until};
 
+use super::evidence::Evidence;
 use crate::stacks::{QUIET, named, shell};
 
 /// Requests per second on each way.
@@ -106,6 +107,7 @@ impl UpdateTrial {
                 replacements.iter().fold(text.clone(), |text, (old, new)| text.replace(old, new)),
             )?;
         }
+        let evidence = Evidence::begin(fleet)?;
         let began = Instant::now();
         let load = Load::start(self.per_second * 3, &self.targets);
         let output = apply()?;
@@ -125,8 +127,18 @@ impl UpdateTrial {
         );
         // An overloaded machine fails on every way.
         for (way, _) in WAYS {
-            let first = requests.failed.iter().find(|why| why.contains(&format!(": {way}: ")));
-            first.into_iter().for_each(|first| fleet.record(update, first));
+            let is_on_way = |why: &&String| why.contains(&format!(": {way}: "));
+            let failures = Vec::from_iter(requests.failed.iter().filter(is_on_way));
+            if let Some((first, last)) = failures.first().zip(failures.last()) {
+                let count = failures.len();
+                fleet.record(update, format!("{count} failed, from `{first}` to `{last}`"));
+            }
+        }
+        if failed > 0 {
+            fleet.record(update, evidence.describe(fleet)?);
+            let since = format!("{}s ago", began.elapsed().as_secs() + 5);
+            let events = fleet.cli(0).try_run(&["events", "--since", &since])?;
+            fleet.record(update, format!("{}{}", events.stdout, events.stderr));
         }
         self.wrong.extend(
             requests.failed.first().map(|first| format!("{update}: {failed} failed: {first}")),
