@@ -186,7 +186,6 @@ impl Propose for Log {
 /// Builds an issuer for a cluster with a deployment that has a route for the shop.
 fn context(options: AcmeOptions, change: impl FnOnce(&mut Scenario)) -> TermIssuer {
     let mut scenario = Scenario::new();
-    scenario.upgrade("0.1.1");
     scenario.run(Stack::new("shop").service("web", "web:1", 1).route(SHOP, "/", "web"));
     change(&mut scenario);
     let (publisher, state) = channel(Arc::new(scenario.state.clone()));

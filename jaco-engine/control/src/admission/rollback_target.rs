@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn a_rollback_after_an_automatic_one_skips_the_revision_that_failed() {
-        let mut world = World::new(&["a"]);
+        let mut world = World::with_health_checks(&["a"]);
         apply(&mut world, "web:1", &[]);
         assert_eq!(roll_back(&mut world), Err(ErrorCode::NoPreviousRevision));
         apply(&mut world, "web:bad", &["web:bad"]);
@@ -124,13 +124,6 @@ mod tests {
         assert_eq!(roll_back(&mut world), Ok(6), "and back again");
     }
 
-    /// Builds a cluster whose members keep the revisions of earlier versions while a service is scaled.
-    fn upgraded() -> World {
-        let mut world = World::new(&["a"]);
-        world.set_node("a", |row| row.facts.version = "0.1.1".to_owned());
-        world
-    }
-
     fn scale(world: &mut World, count: u32) {
         let replicas = [(name("web"), count)].into();
         let scale = ScaleDeployment { deployment: name("shop"), replicas };
@@ -141,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_rollback_undoes_a_scaling_and_the_version_before_many_stays() {
-        let mut world = upgraded();
+        let mut world = World::with_health_checks(&["a"]);
         for image in ["web:1", "web:2"] {
             apply(&mut world, image, &[]);
         }
@@ -156,7 +149,7 @@ mod tests {
 
     #[test]
     fn scalings_do_not_hide_that_a_revision_has_failed() {
-        let mut world = upgraded();
+        let mut world = World::with_health_checks(&["a"]);
         apply(&mut world, "web:1", &[]);
         apply(&mut world, "web:bad", &["web:bad"]);
         for count in 2..20 {
@@ -178,7 +171,7 @@ mod tests {
 
     #[test]
     fn the_images_of_the_last_three_versions_that_ran_stay() {
-        let mut world = World::new(&["a"]);
+        let mut world = World::with_health_checks(&["a"]);
         for image in ["web:1", "web:2", "web:3", "web:4"] {
             apply(&mut world, image, &[]);
         }

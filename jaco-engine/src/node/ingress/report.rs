@@ -68,23 +68,22 @@ mod tests {
     use crate::testing::builders::Scenario;
 
     #[test]
-    fn only_changes_are_reported_and_only_to_members_that_know_them() {
+    fn only_changes_are_reported() {
         let mut s = Scenario::new();
         let node = NodeId(1);
         let open = ListenerErrors::from([("http".to_owned(), None)]);
         let mut taken = open.clone();
         taken.insert("2200/tcp".to_owned(), Some("in use".to_owned()));
         let closed = ClosedListeners::from([("2200/tcp".to_owned(), "in use".to_owned())]);
-        assert_eq!(changed_listeners(&s.state, node, &taken), None, "a member is too old");
-
-        let mut facts = s.state.node(node).unwrap().facts.clone();
-        facts.version = "0.1.1".to_owned();
-        let update =
-            UpdateNode { node, facts: Some(facts), condition: None, closed_listeners: None };
-        s.run(Command::UpdateNode(update.clone()));
         assert_eq!(changed_listeners(&s.state, node, &open), None);
         assert_eq!(changed_listeners(&s.state, node, &taken), Some(closed.clone()));
-        s.run(Command::UpdateNode(UpdateNode { closed_listeners: Some(closed), ..update }));
+        let closed_listeners = Some(closed);
+        s.run(Command::UpdateNode(UpdateNode {
+            node,
+            facts: None,
+            condition: None,
+            closed_listeners,
+        }));
         assert_eq!(changed_listeners(&s.state, node, &taken), None);
         assert_eq!(changed_listeners(&s.state, node, &open), Some(ClosedListeners::new()));
     }

@@ -6,7 +6,7 @@ use jaco_model::model::{
     NodeId, Observation, ReplicaState, RolloutPhase, ServiceDefinition, Span, UpdateConfig,
 };
 
-use super::{Documents, depend, files, project, waiting_on};
+use super::{Documents, depend, files, project, trash_to_fill, waiting_on};
 use crate::{
     command::{
         Command, DeleteDeployment, NoteVolumes, Outcome, RestartDeployment, ScaleDeployment,
@@ -417,10 +417,11 @@ fn what_is_going_keeps_its_network_and_its_volume_until_it_is_gone() {
     let found = assignment(&world, &["db:1"]);
     assert!(found.replicas.values().all(|r| r.intent == Intent::Remove));
     assert_eq!((found.networks.len(), found.remove_volumes.len()), (1, 0));
+    assert!(trash_to_fill(world.state(), NodeId(1)).is_empty());
     world.agents(&[]);
     let found = assignment(&world, &["db:1"]);
     assert_eq!((found.replicas.len(), found.networks.len()), (0, 0));
-    assert!(found.remove_volumes.contains("shop_data"), "{:?}", found.remove_volumes);
+    assert_eq!(trash_to_fill(world.state(), NodeId(1)).len(), 1);
 }
 
 #[test]
@@ -435,12 +436,13 @@ fn a_volume_that_no_replica_mounts_is_removed_while_its_deployment_runs() {
     let note = NoteVolumes { node: NodeId(1), replicas: BTreeMap::new(), removal };
     assert_eq!(world.command(Command::NoteVolumes(note)), Outcome::Done);
     let found = assignment(&world, &["web:1"]);
-    assert_eq!((found.replicas.len(), found.remove_volumes.len()), (1, 1));
+    assert_eq!((found.replicas.len(), trash_to_fill(world.state(), NodeId(1)).len()), (1, 1));
 }
 
 #[test]
 fn a_volume_stays_as_long_as_another_deployment_names_it() {
     let mut world = World::new(&["a"]);
+    world.set_version("0.1.0");
     for deployment in ["shop", "stats"] {
         world.deploy(deployment, &[("db", stateful(1, "shop_data"), "db:1")]);
         world.settle(&[]);
@@ -448,7 +450,7 @@ fn a_volume_stays_as_long_as_another_deployment_names_it() {
     let delete = |deployment, volumes| {
         Command::DeleteDeployment(DeleteDeployment { deployment: name(deployment), volumes })
     };
-    // In a cluster with members of an earlier version, this marks the volume.
+    // The first release marks the volume.
     world.command(delete("shop", true));
     let stop = SetStopped { deployment: name("stats"), stopped: true };
     world.command(Command::HoldDeployment(stop));

@@ -32,7 +32,7 @@ struct Site(World);
 
 impl Site {
     fn new() -> Self {
-        let mut site = Self(World::with_current_version(&NODES));
+        let mut site = Self(World::new(&NODES));
         site.set("floating_address", &ADDRESS.to_string());
         site.set("dns_name", NAME);
         for node in NODES {

@@ -107,9 +107,7 @@ mod tests {
         world.set_node("b", |node| node.availability = Availability::Cordoned);
         deploy(&mut world, &[]);
         world.settle(&[]);
-        for node in ["a", "b"] {
-            world.set_node(node, |row| row.facts.version = env!("CARGO_PKG_VERSION").to_owned());
-        }
+        world.set_node("b", |node| node.availability = Availability::Active);
         world
     }
 

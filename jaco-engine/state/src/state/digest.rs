@@ -38,7 +38,7 @@ mod tests {
     use crate::testing::world::{World, service};
 
     fn build_state() -> State {
-        let mut world = World::with_current_version(&["a", "b"]);
+        let mut world = World::new(&["a", "b"]);
         world.deploy("shop", &[("web", service(2), "v1")]);
         world.settle(&[]);
         State::clone(world.state())

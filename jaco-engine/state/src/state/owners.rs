@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn a_domain_stays_with_its_first_user_and_only_a_contested_one_is_recorded() {
-        let mut world = World::with_current_version(&["a"]);
+        let mut world = World::new(&["a"]);
         route(&mut world, "wiki", "wiki.example");
         route(&mut world, "shop", "shop.example");
 

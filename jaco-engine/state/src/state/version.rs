@@ -29,6 +29,7 @@ mod tests {
     #[test]
     fn a_member_counts_as_new_when_its_upgrade_is_finished() {
         let mut world = World::new(&["a", "b"]);
+        world.set_version("0.1.0");
         let mut run = |node: &str, version: &str| {
             world.set_node(node, |row| row.facts.version = version.to_owned());
             world.state().supports(Feature::VolumeRemoval)

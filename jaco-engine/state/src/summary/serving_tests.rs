@@ -82,7 +82,6 @@ fn every_domain_says_where_it_is_on_the_way_to_its_certificate() {
 #[test]
 fn a_certificate_that_is_not_renewed_says_why() {
     let mut s = Scenario::new();
-    s.upgrade("0.1.1");
     for domain in ["*.example.com", SHOP] {
         let certificate = certificate(domain, CertificateSource::Acme);
         s.state.certificates.put(name(domain), certificate.into());

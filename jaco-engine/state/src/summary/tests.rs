@@ -178,9 +178,7 @@ fn a_replica_that_is_gone_leads_to_its_successor() {
     world.set_node("b", |n| n.availability = Availability::Cordoned);
     world.deploy("shop", &[("web", service(1), "x")]);
     world.settle(&[]);
-    for node in ["a", "b"] {
-        world.set_node(node, |n| n.facts.version = env!("CARGO_PKG_VERSION").to_owned());
-    }
+    world.set_node("b", |node| node.availability = Availability::Active);
     world.node_availability("a", Availability::Draining, false);
     world.settle(&[]);
     let gone = missing_replica(world.state(), &name("shop.web.1"));
@@ -205,7 +203,7 @@ fn a_service_whose_image_cannot_be_fetched_has_failed() {
 
 #[test]
 fn a_node_that_was_away_during_an_update_has_replicas_to_replace() {
-    let mut world = World::new(&["a", "b"]);
+    let mut world = World::with_health_checks(&["a", "b"]);
     let global = ServiceDefinition { placement: Some(Placement::Global), ..service(0) };
     world.deploy("shop", &[("web", global.clone(), "web:1")]);
     world.settle(&[]);
@@ -328,7 +326,7 @@ fn stateless_in_place() -> ServiceDefinition {
 fn what_is_on_a_node_that_is_being_emptied_says_what_it_waits_for() {
     let global = ServiceDefinition { placement: Some(Placement::Global), ..service(0) };
     let tight = ServiceDefinition { max_replicas_per_node: 1, ..service(2) };
-    let mut world = World::new(&["a", "b"]);
+    let mut world = World::with_health_checks(&["a", "b"]);
     world.set_node("b", |n| n.availability = Availability::Cordoned);
     let services = [
         ("db", stateful(1, "data"), "x"),

@@ -13,6 +13,7 @@ use jaco_model::model::{
     VolumeSpec, VolumeTransfer,
 };
 
+use super::CURRENT_VERSION;
 use crate::{
     command::{
         Action, ApplyDefinition, Command, Envelope, InitCluster, Outcome, Reconcile, UpdateNode,
@@ -58,7 +59,7 @@ pub fn node(number: u64) -> Node {
         facts: NodeFacts {
             api_addr: address(port),
             raft_addr: address(port + 1),
-            version: "0.1.0".into(),
+            version: CURRENT_VERSION.into(),
             engine: Some("docker 27.0".into()),
             platform: "linux/amd64".into(),
             cpu_millis: 4000,
@@ -257,7 +258,7 @@ impl Scenario {
     }
 
     /// Makes every node report this version.
-    pub fn upgrade(&mut self, version: &str) {
+    pub fn set_version(&mut self, version: &str) {
         let nodes: Vec<_> = self.state.nodes().map(|n| (n.id, n.facts.clone())).collect();
         for (node, facts) in nodes {
             let facts = Some(NodeFacts { version: version.to_owned(), ..facts });

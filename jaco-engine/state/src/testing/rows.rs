@@ -35,11 +35,13 @@ pub(crate) struct VolumeRows {
 
 impl VolumeRows {
     pub(crate) fn new() -> Self {
-        Self::from_world(&World::with_current_version(&NODES))
+        Self::from_world(&World::new(&NODES))
     }
 
     pub(crate) fn with_older_members() -> Self {
-        Self::from_world(&World::new(&NODES))
+        let mut world = World::new(&NODES);
+        world.set_version("0.1.2");
+        Self::from_world(&world)
     }
 
     /// Runs `shop/db` on `shop/data`, which has the default `failover` and the copy `standing`.
@@ -50,7 +52,7 @@ impl VolumeRows {
         let mut database = stateful(1, &data);
         database.copy_policies.insert(data, policy);
 
-        let mut world = World::with_current_version(&NODES);
+        let mut world = World::new(&NODES);
         world.deploy("shop", &[("db", database, "v1")]);
         world.settle(&[]);
 

@@ -5,11 +5,12 @@ use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 
 use jaco_model::model::{
     Actor, Availability, ClusterId, DependencyCondition, DeploymentName, Digest, Health, Identity,
-    Intent, Node, NodeCondition, NodeFacts, NodeId, NodeName, NodeStatus, Observation,
+    Intent, Mode, Node, NodeCondition, NodeFacts, NodeId, NodeName, NodeStatus, Observation,
     OperatorToken, Reason, Replica, ReplicaId, ReplicaReport, ReplicaState, Report, Role,
     RouteDefinition, Sealed, ServiceDefinition, ServiceName, Span, Timestamp, UpdateConfig,
 };
 
+use super::CURRENT_VERSION;
 use crate::{
     assignment,
     command::{
@@ -73,6 +74,8 @@ pub struct World {
     now: Timestamp,
     readings: Readings,
     transcript: String,
+    /// True if every running container passes a health check.
+    has_health_checks: bool,
 }
 
 impl World {
@@ -103,7 +106,7 @@ impl World {
             token,
         };
         let (state, readings, transcript) = Default::default();
-        let mut world = Self { state, now, readings, transcript };
+        let mut world = Self { state, now, readings, transcript, has_health_checks: false };
         let outcome = world.command(Command::InitCluster(Box::new(init)));
         assert!(!matches!(outcome, Outcome::Rejected(_)), "{outcome:?}");
         world.set_node(first, |_| {});
@@ -113,15 +116,22 @@ impl World {
         world
     }
 
-    /// Builds a cluster whose nodes all run this version, so that it supports every feature.
+    /// Creates a cluster whose services all have a health check, which passes as soon as they run. A
+    /// rollout watches other services for ten seconds before it continues.
     #[must_use]
-    pub fn with_current_version(nodes: &[&str]) -> Self {
-        let mut world = Self::new(nodes);
-        for node in nodes {
-            world
-                .set_node(node, |row| env!("CARGO_PKG_VERSION").clone_into(&mut row.facts.version));
-        }
-        world
+    pub fn with_health_checks(nodes: &[&str]) -> Self {
+        Self { has_health_checks: true, ..Self::new(nodes) }
+    }
+
+    /// Makes every node report this version.
+    pub fn set_version(&mut self, version: &str) {
+        let rows: Vec<_> = self.state.nodes().map(|row| Node::clone(row)).collect();
+        self.edit_nodes(|state| {
+            for mut row in rows {
+                version.clone_into(&mut row.facts.version);
+                state.nodes.put(row.id, Arc::new(row));
+            }
+        });
     }
 
     /// Returns the state.
@@ -326,7 +336,14 @@ impl World {
     ///
     /// # Panics
     /// Panics if there is no such replica.
-    pub fn report(&mut self, id: &ReplicaId, part: ReplicaReport) {
+    pub fn report(&mut self, id: &ReplicaId, mut part: ReplicaReport) {
+        if self.has_health_checks
+            && let Some(seen) = &mut part.observation
+            && (seen.state, seen.health) == (ReplicaState::Running, Health::None)
+        {
+            seen.health = Health::Healthy;
+        }
+
         let node = self.state.replica(id).expect("a known replica").node;
         let report = Report { node, replicas: vec![part], removed_volumes: Vec::new() };
         let outcome = self.command(Command::Report(report));
@@ -374,6 +391,17 @@ impl World {
         for row in rows {
             if let Some(part) = self.agent(&row, &broken) {
                 self.report(&row.id, part);
+            }
+        }
+    }
+
+    /// Lets the running jobs of earlier revisions enter a state. A rollout waits until they end.
+    pub fn end_outdated_jobs(&mut self, end: ReplicaState) {
+        let state = Arc::clone(&self.state);
+        for job in state.replicas().filter(|row| row.is_running() && !state.is_current(row)) {
+            let service = state.service_of_replica(job);
+            if service.is_some_and(|service| service.schedule.mode == Mode::Job) {
+                self.observe(&job.id.to_string(), seen(end, ""));
             }
         }
     }
@@ -514,7 +542,7 @@ fn node(id: u64, named: &str) -> Node {
         facts: NodeFacts {
             api_addr: address,
             raft_addr: address,
-            version: "0.1.0".to_owned(),
+            version: CURRENT_VERSION.to_owned(),
             engine: Some("fake 1".to_owned()),
             platform: "linux/amd64".to_owned(),
             cpu_millis: 4_000,

@@ -83,7 +83,7 @@ struct Leader {
 
 impl Leader {
     fn new() -> Self {
-        let mut world = World::with_current_version(&["a"]);
+        let mut world = World::new(&["a"]);
         let route = RouteDefinition::new("shop.example", "/", name("web"), 80);
         world.deploy_with("shop", &[("web", service(1), "v1")], vec![route]);
         world.settle(&[]);

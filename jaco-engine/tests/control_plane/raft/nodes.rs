@@ -64,7 +64,7 @@ pub(super) fn init() -> Command {
     let facts = NodeFacts {
         api_addr,
         raft_addr,
-        version: "0.1.0".to_owned(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
         engine: None,
         platform: "linux/amd64".to_owned(),
         cpu_millis: 1_000,

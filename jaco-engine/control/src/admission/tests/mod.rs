@@ -25,7 +25,7 @@ pub(crate) fn deployer() -> Principal {
 
 /// Builds a cluster whose nodes all run this version.
 pub(crate) fn world(nodes: &[&str]) -> World {
-    World::with_current_version(nodes)
+    World::new(nodes)
 }
 
 /// Applies a compose file as a deployment of this name.

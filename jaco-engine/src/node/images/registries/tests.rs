@@ -34,7 +34,7 @@ struct ClusterWithLogins {
 
 impl ClusterWithLogins {
     fn new() -> Self {
-        let world = World::with_current_version(&["a"]);
+        let world = World::new(&["a"]);
         let keyring = Keyring::ephemeral();
         let (publisher, state) = watch::channel(world.state().clone());
         let logins = Arc::new(ClusterLogins::new(state, keyring.clone()));

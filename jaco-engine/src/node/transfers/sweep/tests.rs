@@ -24,7 +24,7 @@ impl Store {
     }
 
     fn current() -> Self {
-        Self::new(World::with_current_version(&["a", "b"]))
+        Self::new(World::new(&["a", "b"]))
     }
 
     /// Creates a copy with one file, or with an empty volume.
@@ -124,6 +124,7 @@ fn a_directory_with_the_id_of_another_nodes_copy_gets_an_id_of_its_own() {
 fn with_older_members_a_restored_cluster_keeps_the_directories_from_before_for_a_week() {
     let mut store = Store::new(World::new(&["a"]));
     store.world.restore_on("a");
+    store.world.set_version("0.1.2");
     assert!(!store.world.state().supports(Feature::DataLineage));
     let restored_at = store.world.state().restored_at();
     let week = Duration::from_hours(7 * 24);

@@ -96,7 +96,7 @@ fn an_ill_replica_is_better_than_none() {
 fn each_replica_is_reached_as_its_own_revision_defines_it() {
     let route = of(&world()).routes.remove(0).spec;
     for (next, new_replica) in [("web", "shop.web.2"), ("www", "shop.www.1")] {
-        let mut world = World::with_current_version(&["a"]);
+        let mut world = World::new(&["a"]);
         let deploy = |world: &mut World, service_name: &str, image, port| {
             let mut schedule = service(1);
             schedule.ports = vec![PublishedPort {

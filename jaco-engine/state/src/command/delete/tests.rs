@@ -44,7 +44,7 @@ fn a_late_volume_is_deleted_too_if_it_holds_a_sent_file_or_belongs_to_a_preview(
 /// Returns a cluster in which `blog` names `shop/data` for this many replicas, beside a web server.
 fn share_data(replicas: u32) -> VolumeRows {
     let data = volume("data").name;
-    let mut world = World::with_current_version(&["a"]);
+    let mut world = World::new(&["a"]);
     world.deploy("shop", &[("db", stateful(1, &data), "v1")]);
     world.settle(&[]);
     world.deploy("blog", &[("db", stateful(replicas, &data), "v2"), ("web", service(1), "v3")]);

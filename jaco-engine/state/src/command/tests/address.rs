@@ -106,7 +106,7 @@ fn another_mode_takes_the_address_away_and_gives_one_without_a_new_container() {
     s.deploy(Stack::new("blog").service("web", "web:1", 1));
     apply(&mut s, schedule("web:1", 1));
     assert_eq!(s.reconcile("shop", vec![address("web")]), Outcome::Done);
-    assert_eq!(addresses(&s), ["blog default web 10.242.0.1", "shop default web 10.242.0.2"]);
+    assert_eq!(addresses(&s), ["blog default web 10.242.0.2", "shop default web 10.242.0.1"]);
     assert_eq!(s.replicas("shop"), replica);
 }
 
@@ -174,7 +174,7 @@ fn what_is_scaled_to_none_or_stopped_keeps_it_and_what_is_deleted_does_not() {
     s.run(Command::DeleteDeployment(delete));
     assert!(s.state.deployment(&name("shop")).is_none() && addresses(&s).is_empty());
     s.deploy(Stack::new("blog").service("web", "web:1", 1));
-    assert_eq!(addresses(&s), ["blog default web 10.242.0.1"], "free at once");
+    assert_eq!(addresses(&s), ["blog default web 10.242.0.2"], "clients may have cached it");
 }
 
 #[test]
@@ -240,7 +240,6 @@ fn deploy_and_delete(s: &mut Scenario, service: &str) -> String {
 #[test]
 fn a_released_address_is_assigned_again_only_after_an_hour_or_as_the_last_one() {
     let mut s = Scenario::new();
-    s.upgrade("0.1.3");
     assert_eq!(pool(&mut s, "10.242.0.0/29"), Outcome::Done);
     for (service, host) in
         ["a", "b", "c", "d", "e", "f", "g"].into_iter().zip([1, 2, 3, 4, 5, 6, 1])
@@ -257,7 +256,6 @@ fn a_released_address_is_assigned_again_only_after_an_hour_or_as_the_last_one() 
 #[test]
 fn a_service_that_returns_gets_its_address_back_unless_the_pool_has_changed() {
     let mut s = Scenario::new();
-    s.upgrade("0.1.3");
     for (service, host) in [("web", 1), ("api", 2), ("web", 1), ("api", 2), ("db", 3)] {
         assert_eq!(deploy_and_delete(&mut s, service), format!("10.242.0.{host}"));
     }

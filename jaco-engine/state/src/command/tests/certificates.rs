@@ -184,7 +184,6 @@ fn undeploy(s: &mut Scenario) {
 #[test]
 fn the_certificate_of_a_domain_without_a_route_stays_for_the_next_one() {
     let mut s = ordering();
-    s.upgrade("0.1.1");
     issue(&mut s, Timestamp(u64::MAX));
     undeploy(&mut s);
     assert_eq!(row(&s), None, "nothing is ordered or renewed");
@@ -207,7 +206,6 @@ fn the_certificate_of_a_domain_without_a_route_stays_for_the_next_one() {
 #[test]
 fn unused_certificates_have_a_limit() {
     let mut s = deployed();
-    s.upgrade("0.1.1");
     let domain = |number: u64| name::<Domain>(&format!("s{number}.example.com"));
     for number in 0..1001 {
         let not_after = Timestamp(1_000_000 - number);
@@ -222,6 +220,7 @@ fn unused_certificates_have_a_limit() {
 #[test]
 fn members_of_an_older_version_keep_no_certificate_without_a_route() {
     let mut s = ordering();
+    s.set_version("0.1.0");
     issue(&mut s, Timestamp(u64::MAX));
     undeploy(&mut s);
     assert_eq!(row(&s), None);

@@ -50,7 +50,7 @@ fn find_volume(world: &mut World, volume: &str, change: impl FnOnce(&mut VolumeR
 
 /// Runs the database `shop` on the node `a`.
 fn run_database() -> World {
-    let mut world = World::with_current_version(&["a"]);
+    let mut world = World::new(&["a"]);
     world.deploy("shop", &[("db", stateful(1, VOLUME), "v1")]);
     world.settle(&[]);
     world
@@ -78,7 +78,7 @@ fn a_node_that_has_decided_on_an_older_state_cannot_delete_a_last_copy() {
         (Previous, past, Requested, None),
         (Trash, past, OutOfSpace, None),
     ] {
-        let mut world = World::with_current_version(&["a"]);
+        let mut world = World::new(&["a"]);
         add_copy(&mut world, "old", role, "a", expiry);
         world.command(Command::RemoveCopy(RemoveCopy::new("old".to_owned(), cause)));
 
@@ -89,7 +89,7 @@ fn a_node_that_has_decided_on_an_older_state_cannot_delete_a_last_copy() {
 
 #[test]
 fn a_full_disk_costs_only_its_own_oldest_trash_and_one_at_a_time() {
-    let mut world = World::with_current_version(&["a", "b"]);
+    let mut world = World::new(&["a", "b"]);
     add_copy(&mut world, "previous", CopyRole::Previous, "a", Some(Timestamp(1)));
     add_copy(&mut world, "elsewhere", CopyRole::Trash, "b", Some(Timestamp(2)));
     add_copy(&mut world, "older", CopyRole::Trash, "a", Some(Timestamp(3)));
@@ -104,7 +104,7 @@ fn a_full_disk_costs_only_its_own_oldest_trash_and_one_at_a_time() {
 
 #[test]
 fn trash_is_deleted_by_its_own_node_once_it_has_expired() {
-    let mut world = World::with_current_version(&["a", "b"]);
+    let mut world = World::new(&["a", "b"]);
     add_copy(&mut world, "trash", CopyRole::Trash, "a", Some(Timestamp(5)));
     let plan = |node, now| {
         let node = world.state().node(world.node_id(node)).unwrap();
@@ -147,7 +147,7 @@ fn a_volume_that_is_found_after_the_command_is_not_deleted_with_the_others() {
 
 #[test]
 fn adopted_and_external_volumes_are_not_left_for_jaco_to_remove() {
-    let mut world = World::with_current_version(&["a"]);
+    let mut world = World::new(&["a"]);
     find_volume(&mut world, "adopted", |record| record.adopted = true);
     find_volume(&mut world, "external", |_| {});
     assert!(!has_left_volumes(world.state(), &name("shop")));
@@ -183,7 +183,7 @@ fn the_trash_waits_for_a_volume_that_is_being_installed() {
 
 #[test]
 fn a_tombstone_lasts_until_its_node_has_reported_or_left() {
-    let mut world = World::with_current_version(&["a", "b", "c"]);
+    let mut world = World::new(&["a", "b", "c"]);
     for node in ["b", "c"] {
         add_copy(&mut world, node, CopyRole::Trash, node, None);
         world.command(Command::RemoveCopy(RemoveCopy::new(node.to_owned(), DeletionCause::Purged)));

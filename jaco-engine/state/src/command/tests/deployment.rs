@@ -86,7 +86,6 @@ fn revision_numbers_rise_past_retention_and_start_again_with_a_new_life() {
 #[test]
 fn scalings_push_no_version_out_of_the_history() {
     let mut s = Scenario::new();
-    s.upgrade(env!("CARGO_PKG_VERSION"));
     for version in 0..12 {
         assert_eq!(s.run(shop(&format!("web:{version}"))), changed(4 * version + 1));
         for count in 4..7 {
@@ -219,7 +218,6 @@ fn stop_keeps_everything_and_an_apply_starts_again() {
 #[test]
 fn a_rollback_of_a_stopped_deployment_starts_no_rollout() {
     let mut s = Scenario::new();
-    s.upgrade(env!("CARGO_PKG_VERSION"));
     s.deploy(shop("web:1"));
     s.run(shop("web:2"));
     s.run(set_stopped(true));
@@ -266,8 +264,9 @@ fn a_deletion_without_volumes_keeps_where_they_are() {
     assert!(s.state.deployment(&name("shop")).is_none());
     assert!(s.state.volume("jaco_shop_db").is_some());
 
+    s.set_version("0.1.0");
     assert_eq!(refused(&s.run(delete(true))), ErrorCode::DeploymentNotFound, "0.1.0 refuses it");
-    s.upgrade(env!("CARGO_PKG_VERSION"));
+    s.set_version(env!("CARGO_PKG_VERSION"));
     assert_eq!(refused(&s.run(delete(false))), ErrorCode::DeploymentNotFound);
     let volumes = vec!["jaco_shop_db".to_owned()];
     assert_eq!(s.run(delete(true)), Outcome::Deleted { volumes: volumes.clone() });

@@ -57,7 +57,6 @@ fn a_new_content_rolls_exactly_the_services_that_use_it() {
 #[test]
 fn a_new_content_starts_no_rollout_of_a_stopped_deployment() {
     let mut s = Scenario::new();
-    s.upgrade(env!("CARGO_PKG_VERSION"));
     s.run(set("secret/db", b"one"));
     s.deploy(shop());
     s.run(Command::HoldDeployment(SetStopped { deployment: name("shop"), stopped: true }));

@@ -16,7 +16,10 @@ use crate::{
         SetSetting, SetStopped, StartScheduledRun, decode, encode,
     },
     state::{State, snapshot},
-    testing::builders::{SENTINEL, Scenario, Stack, name, schedule, sealed, token},
+    testing::{
+        CURRENT_VERSION,
+        builders::{SENTINEL, Scenario, Stack, name, schedule, sealed, token},
+    },
 };
 
 /// A random step. Its numbers get their meaning from the present state.
@@ -43,6 +46,8 @@ const STATES: &[ReplicaState] = &[
     ReplicaState::Failed,
     ReplicaState::Completed,
 ];
+
+const VERSIONS: &[&str] = &["0.1.0", "0.1.1", "0.1.2", "0.1.3", CURRENT_VERSION];
 
 /// Few blocks of several lengths: some requests find no free one.
 const POOLS: &[&str] =
@@ -407,7 +412,8 @@ fn check_bounds(state: &State) {
         counts
     }) {
         let kept = state.settings().revision_retention as usize;
-        assert!(count <= kept + 2, "{name} keeps {count}");
+        // The last revisions stay, and the first and the last one of as many versions.
+        assert!(count <= 3 * kept + 2, "{name} keeps {count}");
     }
 }
 
@@ -455,14 +461,24 @@ proptest! {
     }
 
     #[test]
-    fn two_replicas_of_the_log_and_a_snapshot_agree(steps in steps(80), cut in any::<prop::sample::Index>()) {
+    fn two_replicas_of_the_log_and_a_snapshot_agree(
+        steps in steps(80),
+        cut in any::<prop::sample::Index>(),
+        versions in prop::sample::subsequence(VERSIONS, 1..=VERSIONS.len()),
+    ) {
         let start = scenario();
         let mut s = start.clone();
         let mut outcomes = Vec::new();
-        for step in &steps {
-            let command = step.command(&s.state);
-            s.pass(Span::secs(1));
-            outcomes.push(s.run(command));
+        // A log has the entries of every version that its cluster has run.
+        let periods = steps.chunks(steps.len().div_ceil(versions.len()));
+        for (version, steps) in versions.iter().zip(periods) {
+            s.set_version(version);
+            outcomes.resize(s.log.len(), Outcome::Done);
+            for step in steps {
+                let command = step.command(&s.state);
+                s.pass(Span::secs(1));
+                outcomes.push(s.run(command));
+            }
         }
         let log: Vec<_> = s.log.iter().map(|(index, entry)| (*index, encode(entry))).collect();
         let cut = cut.index(log.len());

@@ -8,9 +8,12 @@ use jaco_model::{
 
 use super::refused;
 use crate::{
-    command::{Action, Command, Outcome, RolloutEnd, UpdateNode},
+    command::{Action, Command, Outcome, RolloutEnd},
     state::snapshot,
-    testing::builders::{Scenario, Stack, name, replica_id, sealed},
+    testing::{
+        CURRENT_VERSION,
+        builders::{Scenario, Stack, name, replica_id, sealed},
+    },
 };
 
 fn started(replicas: u32) -> (Scenario, Vec<ReplicaId>) {
@@ -147,15 +150,6 @@ fn a_container_that_is_gone_ends_only_a_replica_that_was_to_go() {
     assert_ne!(s.now, Timestamp(0));
 }
 
-/// Lets the only node report this version of JACO.
-fn upgrade(s: &mut Scenario, version: &str) {
-    let mut facts = s.state.node(NodeId(1)).unwrap().facts.clone();
-    facts.version = version.to_owned();
-    let node = NodeId(1);
-    let facts = Some(facts);
-    s.run(Command::UpdateNode(UpdateNode { node, facts, condition: None, closed_listeners: None }));
-}
-
 /// Reports a failure with the last line of the container.
 fn fail(s: &mut Scenario, id: &ReplicaId, state: ReplicaState, line: &str) {
     let row = s.replica(id);
@@ -175,7 +169,6 @@ fn fail(s: &mut Scenario, id: &ReplicaId, state: ReplicaState, line: &str) {
 #[test]
 fn the_last_lines_of_a_failed_container_outlive_it() {
     let (mut s, ids) = started(2);
-    upgrade(&mut s, "0.1.1");
     let kept = |s: &Scenario, id: &ReplicaId| {
         let row = s.state.failed_replica(id)?;
         let line = row.log_tail.clone()?;
@@ -213,10 +206,11 @@ fn failures_are_bounded_and_forgotten_after_a_successful_rollout() {
         s.report(&id, None);
         id
     };
+    s.set_version("0.1.0");
     fail_one(&mut s);
     let count = |s: &Scenario| s.state.failed_replicas_of(&name("shop")).count();
     assert_eq!(count(&s), 0, "a member of an earlier version could not read a snapshot with it");
-    upgrade(&mut s, "0.1.1");
+    s.set_version(CURRENT_VERSION);
     let ids: Vec<_> = (0..15).map(|_| fail_one(&mut s)).collect();
     assert_eq!(count(&s), 10);
     assert!(ids[5..].iter().all(|id| s.state.failed_replica(id).is_some()), "the newest are kept");

@@ -108,7 +108,7 @@ fn a_failed_rollout_restores_the_former_content_as_a_new_revision() {
 fn a_completed_rollback_has_no_failures_if_all_members_forget_them() {
     for (version, left) in [("0.1.0", 1), (env!("CARGO_PKG_VERSION"), 0)] {
         let mut s = Scenario::new();
-        s.upgrade(version);
+        s.set_version(version);
         s.deploy(shop("web:1"));
         s.run(shop("web:2"));
         let failure = Action::CountFailure { service: name("web"), reason: "exited".into() };
@@ -122,7 +122,6 @@ fn a_completed_rollback_has_no_failures_if_all_members_forget_them() {
 #[test]
 fn scaling_during_a_rollback_does_not_make_the_failed_revision_a_good_one() {
     let mut s = Scenario::new();
-    s.upgrade(env!("CARGO_PKG_VERSION"));
     s.deploy(shop("web:1"));
     s.run(shop("web:2"));
     end(&mut s, failed("exited"));

@@ -86,7 +86,7 @@ struct TransferFixture {
 
 impl TransferFixture {
     fn new(kind: TransferKind) -> Self {
-        let mut world = World::with_current_version(&["a", "b"]);
+        let mut world = World::new(&["a", "b"]);
         world.deploy("shop", &[("db", stateful(1, DATA), "db:1")]);
         world.settle(&[]);
 

@@ -61,7 +61,6 @@ fn a_volume_is_removed_when_nothing_needs_it() {
 #[test]
 fn a_volume_that_is_being_removed_is_not_used_again() {
     let mut world = World::new(&["a"]);
-    world.set_node("a", |node| node.facts.version = "0.1.1".to_owned());
     let web = ("web", service(1), "web:1");
     world.deploy("shop", &[web.clone(), ("db", stateful(1, DATA), "db:1")]);
     world.settle(&[]);
@@ -84,7 +83,6 @@ fn a_volume_that_is_being_removed_is_not_used_again() {
 fn a_volume_that_another_deployment_uses_is_not_deleted_with_its_own() {
     for is_stopped in [false, true] {
         let mut world = World::new(&["a"]);
-        world.set_node("a", |node| node.facts.version = "0.1.1".to_owned());
         for deployment in ["shop", "stats"] {
             world.deploy(deployment, &[("db", stateful(1, DATA), "db:1")]);
             world.settle(&[]);
@@ -119,6 +117,7 @@ fn delete_with_volumes(world: &mut World) -> Vec<String> {
 #[test]
 fn a_used_volume_that_an_earlier_version_has_marked_is_kept_when_the_upgrade_is_finished() {
     let mut world = World::new(&["a"]);
+    world.set_version("0.1.0");
     for deployment in ["shop", "stats"] {
         world.deploy(deployment, &[("db", stateful(1, DATA), "db:1")]);
         world.settle(&[]);
@@ -140,7 +139,6 @@ fn a_used_volume_that_an_earlier_version_has_marked_is_kept_when_the_upgrade_is_
 #[test]
 fn a_volume_that_another_deployment_may_return_to_is_not_deleted_with_its_own() {
     let mut world = World::new(&["a"]);
-    world.set_node("a", |node| node.facts.version = "0.1.1".to_owned());
     for deployment in ["shop", "stats"] {
         world.deploy(deployment, &[("db", stateful(1, DATA), "db:1")]);
         world.settle(&[]);
@@ -182,7 +180,6 @@ fn assert_external(world: &World) {
 fn a_volume_is_external_for_the_deployment_that_takes_it_over() {
     for is_updated in [false, true] {
         let mut world = World::new(&["a"]);
-        world.set_node("a", |node| node.facts.version = "0.1.1".to_owned());
         world.deploy("shop", &[("db", stateful(1, DATA), "db:1")]);
         world.settle(&[]);
         deploy_with_external_volume(&mut world, "stats");
@@ -198,7 +195,6 @@ fn a_volume_is_external_for_the_deployment_that_takes_it_over() {
 #[test]
 fn the_node_of_an_external_volume_is_known_until_no_deployment_uses_it() {
     let mut world = World::new(&["a"]);
-    world.set_node("a", |node| node.facts.version = "0.1.1".to_owned());
     for deployment in ["shop", "stats"] {
         deploy_with_external_volume(&mut world, deployment);
     }

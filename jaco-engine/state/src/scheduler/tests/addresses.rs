@@ -196,7 +196,7 @@ fn an_address_that_comes_free_is_used_by_itself() {
 
 #[test]
 fn what_runs_goes_on_without_an_address_and_is_given_it_when_there_is_one() {
-    let mut world = World::new(&["a", "b"]);
+    let mut world = World::with_health_checks(&["a", "b"]);
     set(&mut world, "service_pool", "10.7.0.0/29");
     let plain = ServiceDefinition { endpoint: EndpointMode::Dnsrr, ..on(&["default"], 2) };
     world.deploy("blog", &[("web", plain, "web:1")]);

@@ -34,7 +34,7 @@ fn a_change_touches_only_what_it_concerns() {
         names(&world, |w| w.set_node("a", |n| n.availability = Availability::Cordoned)),
         ["everywhere", "nowhere", "on-a"]
     );
-    assert_eq!(names(&world, |w| w.set_node("a", |n| n.facts.version = "2".into())), [""; 0]);
+    assert_eq!(names(&world, |w| w.set_node("a", |n| n.facts.version = "2.0.0".into())), [""; 0]);
     let shrink = |w: &mut World| {
         w.deploy("on-a", &[("x", ServiceDefinition { replicas: 0, ..on("a") }, "x")]);
         w.step();

@@ -146,6 +146,7 @@ fn by_force_a_job_leaves_while_the_successor_of_another_one_waits_for_an_engine(
     };
     let mut world = running(&["a", "b", "c"], &[("job", job(&["a", "b"]))]);
     world.deploy("shop", &[("job", job(&["c"]), "x:2")]);
+    world.end_outdated_jobs(ReplicaState::Degraded);
     world.step();
     let node_with = |intent: Intent| {
         let replica = world.state().replicas().find(|r| r.intent == intent).unwrap();

@@ -328,6 +328,7 @@ proptest! {
         }
         machines.heal();
         for _ in 0..80 {
+            machines.world.end_outdated_jobs(ReplicaState::Completed);
             machines.plan()?;
             machines.agents();
             machines.wait(Span::secs(1));

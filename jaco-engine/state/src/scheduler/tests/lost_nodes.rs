@@ -16,7 +16,7 @@ fn singleton() -> ServiceDefinition {
 
 /// Builds the nodes `a`, `b` and `c`, on which `services` run.
 fn running(services: &[(&str, ServiceDefinition, &str)]) -> World {
-    let mut world = World::new(&["a", "b", "c"]);
+    let mut world = World::with_health_checks(&["a", "b", "c"]);
     world.deploy("shop", services);
     world.settle(&[]);
     world.show();
@@ -123,7 +123,7 @@ fn when_an_engine_is_back_the_replica_that_runs_is_kept() {
 
 #[test]
 fn where_no_node_can_take_it_a_lost_replica_stays_and_is_found_again() {
-    let mut world = World::new(&["a"]);
+    let mut world = World::with_health_checks(&["a"]);
     world.deploy("shop", &[("web", service(2), "web:1"), ("db", stateful(1, "data"), "db:1")]);
     world.settle(&[]);
     world.node_condition("a", NodeCondition::Degraded);
@@ -139,7 +139,7 @@ fn where_no_node_can_take_it_a_lost_replica_stays_and_is_found_again() {
 #[test]
 fn data_hosts_and_global_services_wait_for_their_node() {
     let hosts = Some(Placement::Hosts(vec![name("b"), name("c")]));
-    let mut world = World::new(&["a", "b", "c"]);
+    let mut world = World::with_health_checks(&["a", "b", "c"]);
     world.set_node("a", |n| n.availability = Availability::Cordoned);
     world.set_node("c", |n| n.availability = Availability::Cordoned);
     world.deploy(
@@ -279,7 +279,7 @@ fn the_clocks_of_two_leaders_do_not_shorten_the_wait_of_a_singleton() {
 #[test]
 fn a_job_that_has_completed_is_not_run_again_and_one_that_ran_is() {
     let job = |content| (content, ServiceDefinition { mode: Mode::Job, ..service(1) });
-    let mut world = World::new(&["a", "b"]);
+    let mut world = World::with_health_checks(&["a", "b"]);
     world.set_node("b", |n| n.availability = Availability::Cordoned);
     let jobs = [job("done"), job("busy")];
     world.deploy("shop", &jobs.map(|(n, s)| (n, s, n)));

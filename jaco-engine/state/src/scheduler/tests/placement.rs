@@ -185,7 +185,7 @@ fn a_nearly_full_engine_disk_is_the_last_choice() {
 
 #[test]
 fn max_replicas_per_node_holds() {
-    let mut world = World::new(&["a", "b"]);
+    let mut world = World::with_health_checks(&["a", "b"]);
     let schedule = ServiceDefinition { max_replicas_per_node: 1, ..service(3) };
     world.deploy("shop", &[("web", schedule.clone(), "web:1")]);
     world.settle(&[]);
@@ -278,7 +278,7 @@ fn a_job_runs_on_until_a_node_has_room_for_its_next_version() {
 
 #[test]
 fn a_node_at_its_limit_takes_only_small_deployments_and_replacements() {
-    let mut world = World::new(&["a", "b"]);
+    let mut world = World::with_health_checks(&["a", "b"]);
     let set_limit = |world: &mut World, limit: &str| {
         let key = "node_replica_limit".to_owned();
         let value = limit.to_owned();

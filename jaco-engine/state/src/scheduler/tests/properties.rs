@@ -271,10 +271,6 @@ proptest! {
         events in prop::collection::vec(event(), 1..40),
     ) {
         let mut world = World::new(&NODES);
-        // Half of the clusters have members of an earlier version.
-        for node in NODES.iter().filter(|_| events.len().is_multiple_of(2)) {
-            world.set_node(node, |row| row.facts.version = "0.1.1".to_owned());
-        }
         happen(&mut world, &Event::Room(false));
         world.deploy("shop", &[("web", service(3), "image:0")]);
         for event in &events {
@@ -305,6 +301,7 @@ proptest! {
         let again = world.planned("shop", "web").map(|p| p.schedule.clone()).unwrap_or(service(1));
         world.deploy("shop", &[("web", again, "image:7")]);
         for _ in 0..60 {
+            world.end_outdated_jobs(ReplicaState::Completed);
             world.step();
             world.agents(&[]);
             world.pass_time(Span::secs(1));

@@ -17,7 +17,7 @@ fn cpu(cpu: u32) -> Load {
 
 /// Builds the nodes `hot` and `cold`. All deployed replicas start on `hot`.
 fn world(services: &[(&str, ServiceDefinition)]) -> World {
-    let mut world = World::new(&["hot", "cold"]);
+    let mut world = World::with_health_checks(&["hot", "cold"]);
     world.set_node("cold", |n| n.availability = Availability::Cordoned);
     let services: Vec<_> = services.iter().map(|(n, s)| (*n, s.clone(), "x:1")).collect();
     world.deploy("shop", &services);

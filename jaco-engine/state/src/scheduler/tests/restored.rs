@@ -100,7 +100,6 @@ fn a_host_of_the_former_cluster_is_given_up_by_force_at_once() {
 fn a_new_deployment_counts_its_revisions_from_one() {
     let mut world = World::new(&["a"]);
     world.restore_on("a");
-    world.set_node("a", |row| env!("CARGO_PKG_VERSION").clone_into(&mut row.facts.version));
     world.pass_time(Span::secs(60));
     for (revision, image) in [(1, "app:1"), (2, "app:2")] {
         world.deploy("blog", &[("web", service(1), image)]);

@@ -7,15 +7,6 @@ use jaco_model::model::{
 
 use crate::testing::world::{World, name, service, sidecar_of};
 
-/// Builds nodes that all know the end of a rollback from that of a rollout that was given up.
-fn upgraded(nodes: &[&str]) -> World {
-    let mut world = World::new(nodes);
-    for node in nodes {
-        world.set_node(node, |row| row.facts.version = "0.1.1".to_owned());
-    }
-    world
-}
-
 /// Runs `web:1`, replaces its first replica with `web:2`, and fails to fetch this image for `second`.
 fn fail_update(world: &mut World, schedule: &ServiceDefinition, second: &str) {
     world.deploy("shop", &[("web", schedule.clone(), "web:1")]);
@@ -57,7 +48,7 @@ fn restored(world: &World) -> usize {
 
 #[test]
 fn a_lost_replica_of_the_failed_revision_is_replaced_when_another_node_has_room() {
-    let mut world = upgraded(&["a", "b"]);
+    let mut world = World::with_health_checks(&["a", "b"]);
     fail_update(&mut world, &one_on_each_node(), "shop.web.2");
     lose_node_of(&mut world, "shop.web.1");
     world.settle(&[]);
@@ -70,7 +61,7 @@ fn a_lost_replica_of_the_failed_revision_is_replaced_when_another_node_has_room(
 #[test]
 fn a_node_that_returns_after_the_rollback_gets_the_restored_revision() {
     let global = ServiceDefinition { placement: Some(Placement::Global), ..service(0) };
-    let mut world = upgraded(&["a", "b", "c"]);
+    let mut world = World::with_health_checks(&["a", "b", "c"]);
     fail_update(&mut world, &global, "shop.web.b");
     let node = lose_node_of(&mut world, "shop.web.a");
     world.settle(&[]);
@@ -86,13 +77,15 @@ fn a_node_that_returns_after_the_rollback_gets_the_restored_revision() {
 fn a_sidecar_that_is_a_job_does_not_keep_the_failed_revision() {
     let vpn = one_on_each_node();
     let job = ServiceDefinition { mode: Mode::Job, replicas: 2, ..sidecar_of("vpn") };
-    let mut world = upgraded(&["a", "b"]);
+    let mut world = World::with_health_checks(&["a", "b"]);
     world.deploy("shop", &[("job", job.clone(), "job:1"), ("vpn", vpn.clone(), "vpn:1")]);
     world.settle(&[]);
     world.deploy("shop", &[("job", job, "job:2"), ("vpn", vpn, "vpn:2")]);
     // The first pair is replaced, then the image for the second one is fetched.
     while world.state().replica(&name("shop.vpn.2")).unwrap().preparation.is_none() {
+        assert!(world.state().index() < 100, "{}", world.transcript());
         world.agents(&[]);
+        world.end_outdated_jobs(ReplicaState::Degraded);
         world.step();
     }
     world.prepared("shop.vpn.2", Err("no such image"));
@@ -109,7 +102,7 @@ fn a_sidecar_that_is_a_job_does_not_keep_the_failed_revision() {
 
 #[test]
 fn a_lost_replica_waits_for_its_node_if_the_rollback_has_failed_too() {
-    let mut world = upgraded(&["a", "b"]);
+    let mut world = World::with_health_checks(&["a", "b"]);
     fail_update(&mut world, &one_on_each_node(), "shop.web.2");
     world.step();
     assert_eq!(phase(&world), RolloutPhase::RollingBack);
@@ -126,7 +119,7 @@ fn a_lost_replica_waits_for_its_node_if_the_rollback_has_failed_too() {
 
 #[test]
 fn the_failed_revision_never_returns_when_the_restored_one_is_applied_again() {
-    let mut world = upgraded(&["a", "b"]);
+    let mut world = World::with_health_checks(&["a", "b"]);
     fail_update(&mut world, &one_on_each_node(), "shop.web.2");
     world.step();
     assert_eq!(phase(&world), RolloutPhase::RollingBack);
@@ -146,7 +139,7 @@ fn the_failed_revision_never_returns_when_the_restored_one_is_applied_again() {
 fn a_job_of_the_failed_revision_is_not_replaced_after_the_rollback() {
     let constraints = vec!["node.hostname == a".to_owned()];
     let job = ServiceDefinition { mode: Mode::Job, constraints, ..service(1) };
-    let mut world = upgraded(&["a", "b"]);
+    let mut world = World::with_health_checks(&["a", "b"]);
     world.deploy("shop", &[("job", job.clone(), "job:1"), ("web", service(1), "web:1")]);
     world.step();
     world.enter("shop.job.1", ReplicaState::Completed, "");
@@ -171,7 +164,7 @@ fn nothing_waits_for_a_job_that_the_rollback_has_left_on_a_lost_node() {
     let job = ServiceDefinition { mode: Mode::Job, constraints, ..service(1) };
     let depends_on = [(name("job"), DependencyCondition::Completed)].into();
     let web = ServiceDefinition { depends_on, ..service(1) };
-    let mut world = upgraded(&["a", "b"]);
+    let mut world = World::with_health_checks(&["a", "b"]);
     for [job_image, web_image] in [["job:1", "web:1"], ["job:2", "web:2"]] {
         world.deploy("shop", &[("job", job.clone(), job_image), ("web", web.clone(), web_image)]);
         world.step();

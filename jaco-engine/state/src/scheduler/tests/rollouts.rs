@@ -19,7 +19,7 @@ fn updated(
 
 /// Builds a cluster in which `services` run with content `:1`.
 fn running(nodes: &[&str], services: &[(&str, ServiceDefinition)]) -> World {
-    let mut world = World::new(nodes);
+    let mut world = World::with_health_checks(nodes);
     deploy(&mut world, services, 1);
     world.settle(&[]);
     world.say("--- running");
@@ -183,7 +183,6 @@ fn an_image_that_cannot_be_prepared_stops_nothing() {
 fn the_next_apply_fetches_an_image_again_that_could_not_be_fetched() {
     let services = [("db", stateful(1, "shop_data"))];
     let mut world = running(&["a"], &services);
-    world.set_node("a", |row| row.facts.version = env!("CARGO_PKG_VERSION").to_owned());
     deploy(&mut world, &services, 2);
     world.step();
     world.prepared("shop.db.1", Err("no space left on device"));
@@ -282,6 +281,7 @@ fn the_way_back_is_gone_as_its_own_part_of_the_manifest_says() {
         deploy(&mut world, &services, 2);
         let outdated = |world: &World| world.state().replicas().filter(|r| r.revision == 1).count();
         while outdated(&world) > 0 {
+            assert!(world.state().index() < 100, "{}", world.transcript());
             world.step();
             world.agents(&[]);
         }
@@ -387,7 +387,7 @@ fn global_replaces_in_place_node_by_node() {
 #[test]
 fn a_completed_job_is_done_until_its_content_changes() {
     let job = ServiceDefinition { mode: Mode::Job, ..service(1) };
-    let mut world = World::new(&["a"]);
+    let mut world = World::with_health_checks(&["a"]);
     world.deploy("shop", &[("migrate", job.clone(), "m:1")]);
     world.step();
     world.enter("shop.migrate.1", ReplicaState::Completed, "");
@@ -406,6 +406,8 @@ fn two_versions_of_a_job_never_run_at_once() {
     assert!(!job.replaces_in_place(), "its schedule would start the new version first");
     let mut world = running(&["a", "b"], &[("migrate", job.clone())]);
     deploy(&mut world, &[("migrate", job)], 2);
+    assert!(!world.step(), "the job is still running");
+    world.end_outdated_jobs(ReplicaState::Degraded);
     for _ in 0..10 {
         world.step();
         assert_eq!(world.state().replicas().count(), 1, "{}", world.transcript());
@@ -417,7 +419,7 @@ fn two_versions_of_a_job_never_run_at_once() {
 #[test]
 fn the_next_version_of_a_job_does_not_wait_for_the_lost_node_of_the_last_one() {
     let job = ServiceDefinition { mode: Mode::Job, ..service(1) };
-    let mut world = World::new(&["a", "b"]);
+    let mut world = World::with_health_checks(&["a", "b"]);
     world.deploy("shop", &[("migrate", job.clone(), "m:1")]);
     world.step();
     world.enter("shop.migrate.1", ReplicaState::Completed, "");
@@ -431,7 +433,7 @@ fn the_next_version_of_a_job_does_not_wait_for_the_lost_node_of_the_last_one() {
 
 #[test]
 fn a_failed_replica_stays_failed_until_the_next_apply() {
-    let mut world = World::new(&["a"]);
+    let mut world = World::with_health_checks(&["a"]);
     world.deploy("shop", &[("web", service(1), "web:1")]);
     world.step();
     world.enter("shop.web.1", ReplicaState::Failed, "exited with code 1");

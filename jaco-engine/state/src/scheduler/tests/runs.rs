@@ -56,7 +56,7 @@ fn at(world: &mut World, minute: u64, second: u64) {
 
 /// Builds the nodes `a`, `b` and `c` with these services. The time is 00:16:40.
 fn deployed(services: &[(&str, ServiceDefinition, &str)]) -> World {
-    let mut world = World::new(&["a", "b", "c"]);
+    let mut world = World::with_health_checks(&["a", "b", "c"]);
     world.deploy("shop", services);
     world.settle(&[]);
     world

@@ -1,8 +1,8 @@
 //! Checks the invariants of sidecars after random events of nodes, replicas and manifests.
 
 use jaco_model::model::{
-    Availability, DeploymentPhase, Intent, Mode, NodeCondition, RolloutPhase, ServiceDefinition,
-    Span,
+    Availability, DeploymentPhase, Intent, Mode, NodeCondition, ReplicaState, RolloutPhase,
+    ServiceDefinition, Span,
 };
 use proptest::prelude::*;
 
@@ -92,6 +92,7 @@ proptest! {
         let side = ServiceDefinition { replicas: again.replicas, ..sidecar_of("web") };
         world.deploy("shop", &[("web", again.clone(), "web:7"), ("side", side, "side:7")]);
         for _ in 0..80 {
+            world.end_outdated_jobs(ReplicaState::Completed);
             world.step();
             world.agents(&[]);
             world.pass_time(Span::secs(1));

@@ -23,7 +23,7 @@ fn deploy(world: &mut World, services: &[(&str, ServiceDefinition, String)]) {
 }
 
 fn running(nodes: &[&str], vpn: &ServiceDefinition) -> World {
-    let mut world = World::new(nodes);
+    let mut world = World::with_health_checks(nodes);
     deploy(&mut world, &pair(vpn, (1, 1)));
     world.settle(&[]);
     assert_paired(&world);
@@ -77,7 +77,7 @@ fn roll(world: &mut World, least: usize) {
 
 #[test]
 fn each_main_replica_gets_a_sidecar_on_its_node() {
-    let mut world = World::new(&["a", "b"]);
+    let mut world = World::with_health_checks(&["a", "b"]);
     deploy(&mut world, &pair(&service(3), (1, 1)));
     world.step();
     assert_paired(&world);
@@ -269,7 +269,7 @@ fn a_pair_goes_with_a_node_that_is_no_member_any_more() {
 
 #[test]
 fn a_service_becomes_a_sidecar_and_stops_being_one() {
-    let mut world = World::new(&["a", "b"]);
+    let mut world = World::with_health_checks(&["a", "b"]);
     let alone = [("app", service(3), "app:1".to_owned()), ("vpn", service(3), "vpn:1".to_owned())];
     deploy(&mut world, &alone);
     world.settle(&[]);
@@ -296,7 +296,7 @@ fn a_service_becomes_a_sidecar_and_stops_being_one() {
 
 #[test]
 fn a_sidecar_comes_and_goes_while_its_main_service_stays() {
-    let mut world = World::new(&["a"]);
+    let mut world = World::with_health_checks(&["a"]);
     let main = [("vpn", service(2), "vpn:1".to_owned())];
     deploy(&mut world, &main);
     world.settle(&[]);

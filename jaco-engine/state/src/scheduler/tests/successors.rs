@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    Mode, NodeCondition, Placement, ReplicaId, ReplicaReport, ServiceDefinition,
+    Mode, NodeCondition, Placement, ReplicaId, ReplicaReport, ReplicaState, ServiceDefinition,
 };
 
 use crate::{
@@ -40,6 +40,7 @@ fn no_other_service_takes_the_room_of_a_job_whose_former_version_stops() {
     world.deploy("shop", &[("job", on_host("a", job(large(1))), "job:1")]);
     world.settle(&[]);
     world.deploy("shop", &[("job", on_host("b", job(large(1))), "job:2")]);
+    world.end_outdated_jobs(ReplicaState::Degraded);
     assert!(world.step(), "it stops the former version");
     world.deploy("blog", &[("web", on_host("b", large(1)), "web:1")]);
     world.settle(&[]);
@@ -79,6 +80,7 @@ fn a_successor_that_waits_makes_way_for_one_that_can_start() {
             world.deploy(deployment, &[("job", job(schedule), version)]);
         }
     }
+    world.end_outdated_jobs(ReplicaState::Degraded);
     assert!(world.step(), "it stops the former versions");
     let stopped: ReplicaId = name("large.job.1");
     let id = stopped.clone();
@@ -97,6 +99,7 @@ fn the_room_of_a_successor_that_is_not_needed_any_more_goes_to_others() {
     world.deploy("shop", &[("job", on_host("a", job(large(1))), "job:1")]);
     world.settle(&[]);
     world.deploy("shop", &[("job", on_host("b", job(large(1))), "job:2")]);
+    world.end_outdated_jobs(ReplicaState::Degraded);
     assert!(world.step(), "it stops the former version");
     // This may take long, because the container engine does not answer.
     world.node_condition("a", NodeCondition::Degraded);

@@ -24,7 +24,7 @@ fn running() -> World {
 
 /// The task's exclusive data is the volume `data`.
 fn running_with(schedule: ServiceDefinition, is_manual_run: bool) -> World {
-    let mut world = World::with_current_version(&["a", "b"]);
+    let mut world = World::new(&["a", "b"]);
     world.deploy("shop", &[("web", schedule, "app:1")]);
     world.settle(&[]);
     let mut planned = world.planned("shop", "web").unwrap().clone();

@@ -11,12 +11,15 @@ use crate::{
         VolumeRemoval, bind_to_volumes,
     },
     scheduler::drain,
-    testing::world::{World, name, service, stateful},
+    testing::{
+        CURRENT_VERSION,
+        world::{World, name, service, stateful},
+    },
 };
 
 /// Builds three nodes and a service whose image declares a volume, which its node has recorded.
 fn noted() -> World {
-    let mut world = World::new(&["a", "b", "c"]);
+    let mut world = World::with_health_checks(&["a", "b", "c"]);
     world.deploy("shop", &[("db", service(1), "db:1")]);
     world.settle(&[]);
     note(&mut world, "shop.db.1", "first");
@@ -115,7 +118,7 @@ fn data_outlives_the_deployment_until_it_is_to_go() {
 #[test]
 fn a_service_waits_until_its_former_volume_is_removed() {
     for placement in [None, Some(Placement::Global)] {
-        let mut world = World::new(&["a"]);
+        let mut world = World::with_health_checks(&["a"]);
         let web = ("web", service(1), "web:1");
         let db = ("db", ServiceDefinition { placement, ..stateful(1, "shop_data") }, "db:1");
         world.deploy("shop", &[web.clone(), db.clone()]);
@@ -126,8 +129,10 @@ fn a_service_waits_until_its_former_volume_is_removed() {
         let removal = Some(VolumeRemoval { volume: "shop_data".to_owned(), force: true });
         let note = NoteVolumes { node, replicas: Default::default(), removal };
         assert_eq!(world.command(Command::NoteVolumes(note)), Outcome::Done);
-        // Members of an earlier version accept this.
+        // The first release has accepted this.
+        world.set_version("0.1.0");
         world.deploy("shop", &[web, db]);
+        world.set_version(CURRENT_VERSION);
         world.settle(&[]);
         let unplaced = world.state().deployment(&name("shop")).unwrap().unplaced.clone();
         let reasons: Vec<_> = unplaced.values().collect();
@@ -141,19 +146,9 @@ fn a_service_waits_until_its_former_volume_is_removed() {
     }
 }
 
-/// Builds three nodes of a version that binds the volumes which an update adds.
-fn upgraded() -> World {
-    let nodes = ["a", "b", "c"];
-    let mut world = World::new(&nodes);
-    for node in nodes {
-        world.set_node(node, |row| row.facts.version = "0.1.1".to_owned());
-    }
-    world
-}
-
 #[test]
 fn data_of_a_volume_that_an_update_has_added_is_found_after_a_stop() {
-    let mut world = upgraded();
+    let mut world = World::with_health_checks(&["a", "b", "c"]);
     world.deploy("shop", &[("db", service(1), "db:1")]);
     world.settle(&[]);
     world.deploy("shop", &[("db", stateful(1, "shop_data"), "db:2")]);
@@ -172,7 +167,7 @@ fn data_of_a_volume_that_an_update_has_added_is_found_after_a_stop() {
 /// Builds three nodes and a service whose second revision has no volume any more. Returns the node with the volume,
 /// which all replicas have left.
 fn without_volume(replicas: u32) -> (World, NodeId) {
-    let mut world = upgraded();
+    let mut world = World::with_health_checks(&["a", "b", "c"]);
     world.deploy("shop", &[("db", stateful(replicas, "shop_data"), "db:1")]);
     world.settle(&[]);
     let home = world.state().volume("shop_data").unwrap().node;
@@ -258,7 +253,7 @@ fn a_service_runs_on_until_the_node_with_its_volume_can_take_it() {
 
 #[test]
 fn a_replica_does_not_exchange_its_data_for_a_directory_of_a_removed_node() {
-    let mut world = upgraded();
+    let mut world = World::with_health_checks(&["a", "b", "c"]);
     let constraints = vec!["node.hostname == gone".to_owned()];
     let pinned = ServiceDefinition { constraints, ..stateful(1, "gone:/srv/shop/data") };
     world.deploy("shop", &[("db", pinned, "db:1")]);
@@ -287,7 +282,7 @@ fn data_does_not_wait_for_a_lost_node_that_never_had_it() {
 #[test]
 fn all_replicas_follow_the_first_one_that_gets_a_new_volume() {
     for order in [UpdateOrder::StartFirst, UpdateOrder::StopFirst] {
-        let mut world = upgraded();
+        let mut world = World::with_health_checks(&["a", "b", "c"]);
         world.deploy("shop", &[("db", service(3), "db:1")]);
         world.settle(&[]);
         let update = UpdateConfig { parallelism: 0, order, ..UpdateConfig::default_for(true) };
@@ -304,7 +299,7 @@ fn all_replicas_follow_the_first_one_that_gets_a_new_volume() {
 
 #[test]
 fn failed_replicas_follow_the_first_one_that_gets_a_new_volume() {
-    let mut world = upgraded();
+    let mut world = World::with_health_checks(&["a", "b", "c"]);
     world.deploy("shop", &[("db", service(2), "db:1")]);
     world.settle(&[]);
     for replica in ["shop.db.1", "shop.db.2"] {
@@ -318,7 +313,7 @@ fn failed_replicas_follow_the_first_one_that_gets_a_new_volume() {
 
 #[test]
 fn a_new_replica_gets_the_anonymous_volume_that_was_used_last() {
-    let mut world = World::with_current_version(&["a", "b"]);
+    let mut world = World::with_health_checks(&["a", "b"]);
     world.deploy("shop", &[("db", service(2), "db:1")]);
     world.settle(&[]);
     note(&mut world, "shop.db.1", "first");

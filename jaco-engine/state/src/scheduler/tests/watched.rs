@@ -17,7 +17,7 @@ type Services<'a> = &'a [(&'a str, ServiceDefinition, &'a str)];
 
 /// Builds a cluster that runs some services and has begun to update them.
 fn updating(old: Services<'_>, new: Services<'_>) -> World {
-    let mut world = World::with_current_version(&["a", "b"]);
+    let mut world = World::new(&["a", "b"]);
     for services in [old, new] {
         world.deploy("shop", services);
         world.settle(&[]);
@@ -89,7 +89,6 @@ fn a_renamed_service_stays_until_its_successor_has_a_node_and_has_settled() {
     let mut world = updating(&[("web", service(1), "app:1")], &[("front", front, "app:1")]);
     assert_eq!(phase_after(&mut world, 600), Some(RolloutPhase::Rolling));
     world.add_node("c");
-    world.set_node("c", |row| env!("CARGO_PKG_VERSION").clone_into(&mut row.facts.version));
     world.settle(&[]);
     assert_eq!(list_wanted(&world), ["shop.front.1", "shop.web.1"]);
     assert_eq!(phase_after(&mut world, 10), Some(RolloutPhase::Completed));

@@ -167,7 +167,7 @@ mod tests {
 
     impl Leader {
         fn new() -> Self {
-            let world = World::with_current_version(&NODES);
+            let world = World::new(&NODES);
             Self { world, history: DigestHistory::default(), elapsed: Duration::ZERO }
         }
 

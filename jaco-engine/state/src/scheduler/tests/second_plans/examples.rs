@@ -56,7 +56,7 @@ fn nothing_else_is_planned_with_a_rollback() {
 #[test]
 fn a_global_service_leaves_a_node_when_the_rollout_has_ended() {
     let global = ServiceDefinition { placement: Some(Placement::Global), ..service(0) };
-    let mut world = World::new(&["a", "b", "c"]);
+    let mut world = World::with_health_checks(&["a", "b", "c"]);
     let db = ("db", on_host("b", 1), "db:1");
     world.deploy("shop", &[db, ("web", global.clone(), "web:1")]);
     world.settle(&[]);
@@ -71,21 +71,18 @@ fn a_global_service_leaves_a_node_when_the_rollout_has_ended() {
 }
 
 #[test]
-fn after_a_rollback_old_content_on_a_lost_node_needs_no_other_node() {
-    let tight = ServiceDefinition { max_replicas_per_node: 1, ..in_place(2) };
-    // The nodes run 0.1.0, which keeps the failures of a rollout after its rollback.
+fn after_a_rollback_an_old_job_on_a_lost_node_needs_no_other_node() {
+    let constraints = vec!["node.hostname == b".to_owned()];
+    let job = ServiceDefinition { mode: Mode::Job, constraints, ..service(1) };
     let mut world = World::new(&["a", "b"]);
-    world.deploy("shop", &[("web", tight.clone(), "web:1")]);
+    world.deploy("shop", &[("job", job.clone(), "job:1"), ("web", on_host("a", 1), "web:1")]);
     world.settle(&[]);
-    world.deploy("shop", &[("web", tight, "web:2")]);
-    // Fetches the image, starts the first replica and fetches the image for the second one.
-    for _ in 0..2 {
-        world.step();
-        world.agents(&[]);
-    }
-    world.step();
-    world.prepared("shop.web.2", Err("no such image"));
-    lose_node_of(&mut world, "shop.web.1");
+    world.deploy("shop", &[("job", job, "job:2"), ("web", on_host("a", 1), "web:2")]);
+    world.end_outdated_jobs(ReplicaState::Completed);
+    world.settle(&["web:2"]);
+    world.enter("shop.web.2", ReplicaState::Failed, "exited with code 1");
+    world.node_condition("b", NodeCondition::Down);
+    world.pass_time(Span::secs(600));
     assert!(world.step(), "it rolls back");
     assert_enabled_by(&mut world, EnablingChange::RollbackEnded);
 }
@@ -93,7 +90,7 @@ fn after_a_rollback_old_content_on_a_lost_node_needs_no_other_node() {
 #[test]
 fn a_resumed_restart_counts_failures_of_the_services_that_it_reaches() {
     let services = [("db", service(2), "db:1"), ("web", service(1), "web:1")];
-    let mut world = World::new(&["a", "b", "c"]);
+    let mut world = World::with_health_checks(&["a", "b", "c"]);
     world.deploy("shop", &services);
     world.settle(&[]);
     let restart = RestartDeployment { deployment: name("shop"), services: Default::default() };
@@ -177,6 +174,7 @@ fn the_memory_for_a_successor_that_waits_is_kept_where_the_load_is_lowest() {
     let new = ("new", on_host("b", 2), "new:1");
     let web = ("web", reserve(6, on_host("b", 1)), "web:1");
     world.deploy("shop", &[("job", job(&["b", "c"]), "job:2"), new, small, web]);
+    world.end_outdated_jobs(ReplicaState::Degraded);
     assert_enabled_by(&mut world, EnablingChange::SuccessorWaits);
 }
 

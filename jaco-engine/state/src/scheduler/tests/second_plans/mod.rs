@@ -26,8 +26,7 @@ pub(super) enum EnablingChange {
     RolloutGivenUp,
     /// A rollout has ended. Until then, it needed this replica of a global service, which must leave its node.
     RolloutEnded,
-    /// A rollback has ended. From then on, jobs that the failed rollout left on lost nodes wait there. While there are
-    /// members of an earlier version, all replicas do.
+    /// A rollback has ended. From then on, jobs that the failed rollout left on lost nodes wait there.
     RollbackEnded,
     /// A resumed restart has created a replica of the service. From then on, it counts the failures of all its
     /// replicas.

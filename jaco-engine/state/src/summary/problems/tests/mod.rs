@@ -36,7 +36,7 @@ struct Watch {
 
 impl Watch {
     fn new() -> Self {
-        let world = World::with_current_version(&["a", "b"]);
+        let world = World::new(&["a", "b"]);
         let mut watch = Self { world, tracker: ProblemTracker::default(), elapsed: Duration::ZERO };
         watch.add_target("ops", |_| ());
         watch.deploy("shop", "v1");

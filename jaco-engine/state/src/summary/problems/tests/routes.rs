@@ -124,7 +124,7 @@ fn a_certificate_that_is_never_ordered_is_a_problem() {
 
 #[test]
 fn a_route_and_its_service_are_explained_with_their_maintenance() {
-    let mut world = World::with_current_version(&["a"]);
+    let mut world = World::new(&["a"]);
     let route = RouteDefinition::new("shop.example", "/", name("web"), 80);
     world.deploy_with("shop", &[("web", service(1), "v1"), ("db", service(1), "v1")], vec![route]);
     world.command(UpdateMode::Maintain(name("shop"), Some(Vec::new())).into());

@@ -7,7 +7,7 @@ use crate::testing::{
 };
 
 fn with_database() -> VolumeRows {
-    let mut world = World::with_current_version(&["a", "b"]);
+    let mut world = World::new(&["a", "b"]);
     world.deploy("shop", &[("db", stateful(1, "jaco_shop_data"), "v1")]);
     world.settle(&[]);
     let mut rows = VolumeRows::from_world(&world);
