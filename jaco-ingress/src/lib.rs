@@ -2,8 +2,6 @@
 #![deny(missing_docs)]
 
 pub mod acme;
-#[cfg(feature = "proxy")]
-mod compat;
 pub mod dns;
 #[doc(hidden)]
 pub mod hook;
@@ -18,8 +16,6 @@ pub mod store;
 pub mod testing;
 pub mod tls;
 
-#[cfg(feature = "proxy")]
-pub use compat::*;
 pub use dns::{DnsError, DnsProvider, TxtRecord};
 #[cfg(feature = "proxy")]
 pub use proxy::{Ingress, Limits, Transport};

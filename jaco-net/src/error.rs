@@ -6,7 +6,7 @@ use jaco_model::{
     model::NetworkId,
 };
 
-use crate::{Contradiction, mesh::PublicKey};
+use crate::{Contradiction, mesh::MeshKey};
 
 /// A reason why the network of this node is not configured as requested.
 #[derive(Debug, thiserror::Error)]
@@ -90,9 +90,9 @@ pub enum NetError {
         /// The prefix.
         prefix: IpNet,
         /// The first peer.
-        first: PublicKey,
+        first: MeshKey,
         /// The second peer.
-        second: PublicKey,
+        second: MeshKey,
     },
 }
 

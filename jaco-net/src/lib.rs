@@ -3,7 +3,6 @@
 
 #[cfg(any(feature = "kernel", feature = "userspace"))]
 mod bridge;
-mod compat;
 #[cfg(feature = "dns")]
 pub mod dns;
 #[cfg(feature = "doctor")]
@@ -18,7 +17,6 @@ pub mod testing;
 
 #[cfg(any(feature = "kernel", feature = "userspace"))]
 pub use bridge::{BridgeChange, BridgeLink, Bridges};
-pub use compat::*;
 pub use error::NetError;
 pub use firewall::{
     Bridge, Contradiction, Firewall, IngressPort, InterfaceName, InvalidInterfaceName, Loaded,
@@ -31,5 +29,5 @@ pub use mesh::KernelMesh;
 #[cfg(feature = "userspace")]
 pub use mesh::UserspaceMesh;
 pub use mesh::{
-    MeshConfig, MeshDevice, MeshKind, MeshPeer, PeerChange, PeerStatus, PrivateKey, PublicKey,
+    MeshConfig, MeshDevice, MeshKey, MeshKind, MeshPeer, PeerChange, PeerStatus, PrivateKey,
 };

@@ -7,7 +7,6 @@
 
 mod backups;
 mod builder;
-mod compat;
 mod config;
 mod consensus;
 mod containers;

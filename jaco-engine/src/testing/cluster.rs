@@ -118,14 +118,6 @@ impl Cluster {
         self.observer = observer;
         self
     }
-    /// Former name of [`Self::observer`].
-    #[must_use]
-    #[deprecated(since = "0.1.1", note = "renamed to `observer`")]
-    #[doc(hidden)]
-    pub fn onlooker(self, observer: Arc<dyn EngineChangeObserver>) -> Self {
-        self.observer(observer)
-    }
-
     /// Starts a cluster with this many nodes, named `a`, `b` and so on. The first node creates it, and the
     /// others join.
     ///

@@ -64,14 +64,6 @@ pub struct NoObserver;
 
 impl EngineChangeObserver for NoObserver {}
 
-/// Former name of [`EngineChangeObserver`].
-#[doc(hidden)]
-pub use EngineChangeObserver as Onlooker;
-
-/// Former name of [`NoObserver`].
-#[doc(hidden)]
-pub use NoObserver as Nobody;
-
 /// The connection of one node process to the engine of its host.
 pub(super) struct EngineLink {
     pub(super) host: String,

@@ -8,8 +8,6 @@ pub mod challenge;
 #[cfg(feature = "acme")]
 mod client;
 #[cfg(feature = "acme")]
-mod compat;
-#[cfg(feature = "acme")]
 mod error;
 #[cfg(feature = "acme")]
 mod http;
@@ -19,8 +17,6 @@ pub mod phase;
 
 #[cfg(feature = "acme")]
 pub use client::{AcmeClient, ExternalAccount, Limits};
-#[cfg(feature = "acme")]
-pub use compat::*;
 #[cfg(feature = "acme")]
 pub use error::{AcmeError, Cause};
 #[cfg(feature = "acme")]

@@ -3,7 +3,6 @@
 //! Input is a [`Target`], which is replaced as a whole while connections run, and sockets that the caller has bound.
 //! Output is traffic and counters. This module must not bind ports or decide which replicas are healthy.
 
-mod compat;
 mod tcp;
 mod udp;
 mod udp_listener;

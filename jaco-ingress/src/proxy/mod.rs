@@ -9,7 +9,6 @@
 //! response. `upstream` chooses a replica, sends the request over a pooled connection and retries after a failure. The
 //! files beside them hold what these folders share, such as the served configuration (`live`), counters and limits.
 
-mod compat;
 mod deadline_timer;
 mod downstream;
 mod health;

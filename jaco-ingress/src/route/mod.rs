@@ -3,7 +3,6 @@
 //! Input is a [`IngressConfig`], the complete configuration; output is an immutable routing [`Table`]. This module opens no
 //! sockets, reads no clock and does not know which replicas run: that is the job of `proxy`.
 
-mod compat;
 mod compile;
 mod host;
 mod hosts;
@@ -16,7 +15,6 @@ use std::{collections::BTreeMap, net::SocketAddr};
 
 use jaco_model::model::{DeploymentName, NodeName, ReplicaId, ServiceName, TlsMode};
 
-pub use compat::*;
 pub use compile::{LeftOut, Reason};
 pub use host::{InvalidHost, host_of};
 pub use options::{

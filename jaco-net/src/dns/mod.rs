@@ -8,7 +8,6 @@
 //! Queries are parsed by hickory-proto; forwarded answers are only scanned. `docs/design/names.md` explains why this
 //! crate has its own sockets.
 
-mod compat;
 mod counters;
 mod forward;
 mod labels;
@@ -19,7 +18,6 @@ mod resolver;
 mod server;
 mod zone;
 
-pub use compat::*;
 pub use counters::{QueryCounters, QueryOutcome};
 pub use forward::Forwarders;
 pub use names::{Bridge, Container, Endpoint, NamedPort, NamedReplica, NamedService, Names};

@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{CHECK_TIMEOUT, DesiredMesh, DesiredPeer, error_chain, join_first};
 use crate::{
-    MeshConfig, MeshDevice, NetError, PeerStatus, PublicKey,
+    MeshConfig, MeshDevice, MeshKey, NetError, PeerStatus,
     mesh::link::{Link, Links},
 };
 
@@ -20,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 struct MeshState {
     /// True if the interface is up, and its configuration; absent if there is no interface.
     held: Option<(bool, MeshConfig)>,
-    peers: BTreeMap<PublicKey, PeerStatus>,
+    peers: BTreeMap<MeshKey, PeerStatus>,
 }
 
 /// Returns one finding for the interface and one for each peer.
@@ -102,7 +102,7 @@ fn judge_interface(desired: &DesiredMesh, held: Option<&(bool, MeshConfig)>) -> 
 
 fn judge_peer(
     desired: &DesiredMesh,
-    (key, peer): (&PublicKey, &DesiredPeer),
+    (key, peer): (&MeshKey, &DesiredPeer),
     held: &MeshConfig,
     status: Option<&PeerStatus>,
 ) -> Finding {
@@ -151,7 +151,7 @@ mod tests {
     use super::*;
     use crate::MeshPeer;
 
-    const KEY: PublicKey = PublicKey([2; 32]);
+    const KEY: MeshKey = MeshKey([2; 32]);
 
     fn desired_mesh() -> DesiredMesh {
         let peer = MeshPeer {

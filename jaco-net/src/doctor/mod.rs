@@ -7,7 +7,6 @@
 
 mod bridge;
 mod capability;
-mod compat;
 mod container_interface;
 mod container_query;
 mod container_traffic;
@@ -34,14 +33,13 @@ use futures::future::join_all;
 use ipnet::IpNet;
 use jaco_model::model::{Check, Finding, NodeName};
 
-pub use compat::*;
 pub use container_query::check_container_query;
 pub use container_traffic::check_container_traffic;
 pub use responder::{ProbeResponder, Serving};
 pub use silence::SilenceDetector;
 
 use crate::{
-    Bridge, Firewall, InterfaceName, MeshConfig, MeshDevice, NetError, PublicKey, Ruleset,
+    Bridge, Firewall, InterfaceName, MeshConfig, MeshDevice, MeshKey, NetError, Ruleset,
     mesh::link::{Link, Links},
 };
 
@@ -73,7 +71,7 @@ pub struct DesiredMesh {
     /// The configuration that was applied.
     pub config: MeshConfig,
     /// The node behind each key of `config`.
-    pub peers: BTreeMap<PublicKey, DesiredPeer>,
+    pub peers: BTreeMap<MeshKey, DesiredPeer>,
     /// The port on which the responders of all nodes listen.
     pub probe_port: u16,
 }

@@ -24,7 +24,7 @@ use super::{
     DesiredMesh, DesiredPeer, own_address,
     wire::{EthernetFrame, FRAME_BYTES, FrameKind},
 };
-use crate::PublicKey;
+use crate::MeshKey;
 
 /// Time limit for all answers.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1800);
@@ -47,7 +47,7 @@ struct ReceivedSizes {
 }
 
 /// Checks that packets of the full MTU reach one peer and come back.
-pub(super) async fn check(mesh: &DesiredMesh, key: &PublicKey, peer: &DesiredPeer) -> Finding {
+pub(super) async fn check(mesh: &DesiredMesh, key: &MeshKey, peer: &DesiredPeer) -> Finding {
     let skipped = |why: String| Finding::skipped(Check::PathMtu, &peer.name, why);
     let Some(own) = own_address(mesh, peer.address) else {
         let address = peer.address;

@@ -7,7 +7,6 @@
 #[cfg(feature = "kernel")]
 mod change_log;
 mod check;
-mod compat;
 #[cfg(feature = "kernel")]
 mod conntrack;
 #[cfg(feature = "kernel")]
@@ -55,7 +54,6 @@ use async_trait::async_trait;
 use tokio::sync::watch as channel;
 
 pub use check::Contradiction;
-pub use compat::*;
 #[cfg(feature = "kernel")]
 pub use engine::EngineChains;
 #[cfg(feature = "doctor")]

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use jaco_model::model::MeshKey as PublicKey;
+use jaco_model::model::MeshKey;
 use rand::Rng as _;
 use x25519_dalek::StaticSecret;
 
@@ -28,8 +28,8 @@ impl PrivateKey {
 
     /// Returns the public key, which the other nodes know.
     #[must_use]
-    pub fn public(&self) -> PublicKey {
-        PublicKey(x25519_dalek::PublicKey::from(&self.secret()).to_bytes())
+    pub fn public(&self) -> MeshKey {
+        MeshKey(x25519_dalek::PublicKey::from(&self.secret()).to_bytes())
     }
 
     /// Returns the bytes, for loading them into the device.

@@ -26,7 +26,7 @@ use tokio::sync::watch;
 pub use choice::{
     Choice, Facilities, InvalidMeshMode, MeshMode, Missing, NoMesh, Reason, choose, open, probe,
 };
-pub use jaco_model::model::{InvalidMeshKey as InvalidKey, MeshKey as PublicKey, MeshKind};
+pub use jaco_model::model::{InvalidMeshKey, MeshKey, MeshKind};
 #[cfg(feature = "kernel")]
 pub use kernel::KernelMesh;
 pub use key::PrivateKey;
@@ -68,7 +68,7 @@ pub trait MeshDevice: Send + Sync {
     ///
     /// # Errors
     /// The interface cannot be read.
-    async fn peers(&self) -> Result<BTreeMap<PublicKey, PeerStatus>, NetError>;
+    async fn peers(&self) -> Result<BTreeMap<MeshKey, PeerStatus>, NetError>;
 
     /// Returns the path to a peer with its MTU. `None` if it is unknown, or if there is no path besides the mesh
     /// itself.
@@ -103,7 +103,7 @@ impl<D: MeshDevice + ?Sized> MeshDevice for Arc<D> {
     async fn read(&self) -> Result<Option<MeshConfig>, NetError> {
         (**self).read().await
     }
-    async fn peers(&self) -> Result<BTreeMap<PublicKey, PeerStatus>, NetError> {
+    async fn peers(&self) -> Result<BTreeMap<MeshKey, PeerStatus>, NetError> {
         (**self).peers().await
     }
     async fn path(&self, endpoint: IpAddr) -> Result<Option<mtu::Path>, NetError> {

@@ -43,11 +43,6 @@ pub fn mesh_mtu(paths: impl IntoIterator<Item = Path>) -> u32 {
     narrowest.unwrap_or(ETHERNET_MTU - 40 - TUNNEL_OVERHEAD).max(MIN_MTU)
 }
 
-/// Former name of [`MIN_MTU`].
-#[deprecated(since = "0.1.1", note = "renamed to `MIN_MTU`")]
-#[doc(hidden)]
-pub const LEAST_MTU: u32 = MIN_MTU;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,7 +8,7 @@ use std::{
 
 use ipnet::IpNet;
 
-use super::PublicKey;
+use super::MeshKey;
 use crate::NetError;
 
 /// Another node of the cluster.
@@ -32,7 +32,7 @@ pub struct MeshConfig {
     /// The largest packet inside the tunnels.
     pub mtu: u32,
     /// The other nodes.
-    pub peers: BTreeMap<PublicKey, MeshPeer>,
+    pub peers: BTreeMap<MeshKey, MeshPeer>,
 }
 
 /// The status of a peer.
@@ -63,9 +63,9 @@ impl PeerStatus {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PeerChange {
     /// Adds or replaces the peer.
-    Set(PublicKey, MeshPeer),
+    Set(MeshKey, MeshPeer),
     /// Removes the peer.
-    Remove(PublicKey),
+    Remove(MeshKey),
 }
 
 impl MeshConfig {
@@ -74,12 +74,12 @@ impl MeshConfig {
     /// # Errors
     /// [`NetError::OverlappingPeers`] for the first pair in order.
     pub fn check(&self) -> Result<(), NetError> {
-        let mut all: Vec<(IpNet, PublicKey)> = Vec::new();
+        let mut all: Vec<(IpNet, MeshKey)> = Vec::new();
         for (key, peer) in &self.peers {
             all.extend(peer.allowed.iter().map(|prefix| (prefix.trunc(), *key)));
         }
         all.sort_by_key(|(prefix, _)| (prefix.network(), prefix.prefix_len()));
-        let mut widest: Option<(IpNet, PublicKey)> = None;
+        let mut widest: Option<(IpNet, MeshKey)> = None;
         for (prefix, second) in all {
             match widest {
                 Some((outer, first)) if outer.contains(&prefix) => {
@@ -102,11 +102,11 @@ impl MeshConfig {
 /// - Any other peer gets the configured endpoint.
 #[must_use]
 pub fn settle(
-    desired: &BTreeMap<PublicKey, MeshPeer>,
-    applied: Option<&BTreeMap<PublicKey, MeshPeer>>,
-    held: &BTreeMap<PublicKey, PeerStatus>,
-) -> BTreeMap<PublicKey, MeshPeer> {
-    let settled = |key: &PublicKey, peer: &MeshPeer| {
+    desired: &BTreeMap<MeshKey, MeshPeer>,
+    applied: Option<&BTreeMap<MeshKey, MeshPeer>>,
+    held: &BTreeMap<MeshKey, PeerStatus>,
+) -> BTreeMap<MeshKey, MeshPeer> {
+    let settled = |key: &MeshKey, peer: &MeshPeer| {
         let allowed = peer.allowed.iter().map(IpNet::trunc).collect();
         let status = held.get(key);
         let learned = status.and_then(|status| status.endpoint);
@@ -123,8 +123,8 @@ pub fn settle(
 /// never belongs to both.
 #[must_use]
 pub fn changes(
-    old: &BTreeMap<PublicKey, MeshPeer>,
-    new: &BTreeMap<PublicKey, MeshPeer>,
+    old: &BTreeMap<MeshKey, MeshPeer>,
+    new: &BTreeMap<MeshKey, MeshPeer>,
 ) -> Vec<PeerChange> {
     let removed = old.keys().filter(|key| !new.contains_key(*key)).copied();
     let set = new.iter().filter(|(key, peer)| old.get(*key) != Some(*peer));
@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn only_differences_become_changes_and_removals_come_first() {
-        let key = |n| PublicKey([n; 32]);
+        let key = |n| MeshKey([n; 32]);
         let old = [(key(1), peer("10.0.1.0/24")), (key(9), peer("10.0.9.0/24"))].into();
         let new = [(key(1), peer("10.0.1.0/24")), (key(2), peer("10.0.9.0/24"))].into();
         let expected =
@@ -158,12 +158,12 @@ mod tests {
     fn settled(desired: Option<&str>, applied: Option<&str>, held: &PeerStatus) -> String {
         let at = |endpoint: Option<&str>| {
             let endpoint = endpoint.map(|e| e.parse().unwrap());
-            BTreeMap::from([(PublicKey([1; 32]), MeshPeer { endpoint, ..peer("10.0.1.0/24") })])
+            BTreeMap::from([(MeshKey([1; 32]), MeshPeer { endpoint, ..peer("10.0.1.0/24") })])
         };
-        let held = BTreeMap::from([(PublicKey([1; 32]), held.clone())]);
+        let held = BTreeMap::from([(MeshKey([1; 32]), held.clone())]);
         let applied = applied.map(|endpoint| at(Some(endpoint)));
         let settled = settle(&at(desired), applied.as_ref(), &held);
-        let endpoint = settled[&PublicKey([1; 32])].endpoint;
+        let endpoint = settled[&MeshKey([1; 32])].endpoint;
         endpoint.map_or("none".to_owned(), |e| e.to_string())
     }
 
@@ -194,8 +194,8 @@ mod tests {
     #[test]
     fn a_block_with_two_owners_is_refused() {
         let mut config = MeshConfig::default();
-        config.peers.insert(PublicKey([1; 32]), peer("10.0.0.0/16"));
-        config.peers.insert(PublicKey([2; 32]), peer("10.0.4.0/24"));
+        config.peers.insert(MeshKey([1; 32]), peer("10.0.0.0/16"));
+        config.peers.insert(MeshKey([2; 32]), peer("10.0.4.0/24"));
         assert!(matches!(config.check(), Err(NetError::OverlappingPeers { .. })));
     }
 }

@@ -6,8 +6,8 @@ use ipnet::IpNet;
 use jaco_model::model::{NetworkId, Protocol};
 
 use crate::{
-    Bridge, Firewall, IngressPort, MeshConfig, MeshDevice, MeshLink, MeshPeer, NetError,
-    PrivateKey, PublicKey, Ruleset,
+    Bridge, Firewall, IngressPort, MeshConfig, MeshDevice, MeshKey, MeshLink, MeshPeer, NetError,
+    PrivateKey, Ruleset,
 };
 
 const WAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -148,12 +148,12 @@ pub async fn mesh(device: &dyn MeshDevice, tampering: &dyn MeshTampering) {
         addresses: [prefix("10.243.0.1/32")].into(),
         listen_port: 51820,
         mtu: 1420,
-        peers: [(PublicKey([1; 32]), peer(Some("192.0.2.1:51820"), "10.244.0.0/24"))].into(),
+        peers: [(MeshKey([1; 32]), peer(Some("192.0.2.1:51820"), "10.244.0.0/24"))].into(),
     };
     assert_eq!(held(device).await, None, "there is no interface before the first apply");
     device.apply(&key, &config).await.expect("a mesh is built");
     assert_eq!(held(device).await, Some(config.clone()), "read returns the applied configuration");
-    assert_eq!(listed(device).await, [PublicKey([1; 32])], "every peer has a status");
+    assert_eq!(listed(device).await, [MeshKey([1; 32])], "every peer has a status");
 
     mesh_changes(device, &key, &mut config).await;
     mesh_repair(device, &key, &config, tampering).await;
@@ -165,25 +165,25 @@ pub async fn mesh(device: &dyn MeshDevice, tampering: &dyn MeshTampering) {
 }
 
 async fn mesh_changes(device: &dyn MeshDevice, key: &PrivateKey, config: &mut MeshConfig) {
-    config.peers.insert(PublicKey([2; 32]), peer(None, "10.244.1.0/24"));
-    config.peers.remove(&PublicKey([1; 32]));
+    config.peers.insert(MeshKey([2; 32]), peer(None, "10.244.1.0/24"));
+    config.peers.remove(&MeshKey([1; 32]));
     device.apply(key, config).await.expect("peers come and go");
     assert_eq!(held(device).await, Some(config.clone()), "replaced");
 
     let mut invalid = config.clone();
-    invalid.peers.insert(PublicKey([3; 32]), peer(None, "10.244.1.128/25"));
+    invalid.peers.insert(MeshKey([3; 32]), peer(None, "10.244.1.128/25"));
     let refused = device.apply(key, &invalid).await;
     assert!(matches!(refused, Err(NetError::OverlappingPeers { .. })), "{refused:?}");
     assert_eq!(held(device).await, Some(config.clone()), "unchanged");
 
     // A block moves from one peer to another, and an endpoint becomes known.
-    config.peers.insert(PublicKey([3; 32]), peer(Some("192.0.2.3:51820"), "10.244.1.0/24"));
-    config.peers.insert(PublicKey([2; 32]), peer(Some("192.0.2.2:51820"), "10.244.2.0/24"));
+    config.peers.insert(MeshKey([3; 32]), peer(Some("192.0.2.3:51820"), "10.244.1.0/24"));
+    config.peers.insert(MeshKey([2; 32]), peer(Some("192.0.2.2:51820"), "10.244.2.0/24"));
     device.apply(key, config).await.expect("a block moves");
     assert_eq!(held(device).await, Some(config.clone()), "it belongs to one peer");
 
     let mut unknown = config.clone();
-    unknown.peers.insert(PublicKey([2; 32]), peer(None, "10.244.2.0/24"));
+    unknown.peers.insert(MeshKey([2; 32]), peer(None, "10.244.2.0/24"));
     device.apply(key, &unknown).await.expect("an endpoint may be unknown");
     assert_eq!(held(device).await, Some(config.clone()), "the endpoint in use is not reset");
     device.apply(key, config).await.expect("it is known again");
@@ -191,7 +191,7 @@ async fn mesh_changes(device: &dyn MeshDevice, key: &PrivateKey, config: &mut Me
     config.listen_port = 51821;
     config.mtu = 1380;
     config.addresses = [prefix("10.243.0.2/32"), prefix("fd6a::2/128")].into();
-    config.peers.insert(PublicKey([4; 32]), peer(Some("[2001:db8::4]:51820"), "fd6a:4::/64"));
+    config.peers.insert(MeshKey([4; 32]), peer(Some("[2001:db8::4]:51820"), "fd6a:4::/64"));
     device.apply(key, config).await.expect("port, MTU and addresses change");
     assert_eq!(held(device).await, Some(config.clone()), "both families");
 
@@ -236,7 +236,7 @@ async fn held(device: &dyn MeshDevice) -> Option<MeshConfig> {
     device.read().await.expect("the interface can be read back")
 }
 
-async fn listed(device: &dyn MeshDevice) -> Vec<PublicKey> {
+async fn listed(device: &dyn MeshDevice) -> Vec<MeshKey> {
     device.peers().await.expect("the peers can be listed").into_keys().collect()
 }
 

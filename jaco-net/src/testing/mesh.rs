@@ -11,8 +11,8 @@ use jaco_model::sync::LockExt as _;
 use tokio::sync::watch;
 
 use crate::{
-    MeshConfig, MeshDevice, MeshKind, MeshPeer, NetError, PeerChange, PeerStatus, PrivateKey,
-    PublicKey,
+    MeshConfig, MeshDevice, MeshKey, MeshKind, MeshPeer, NetError, PeerChange, PeerStatus,
+    PrivateKey,
     mesh::{changes, mtu::Path, settle},
     testing::MeshTampering,
 };
@@ -28,15 +28,15 @@ pub struct FakeMesh {
 struct FakeDevice {
     interface: Option<Interface>,
     /// The peers of the last `apply`.
-    applied: Option<BTreeMap<PublicKey, MeshPeer>>,
+    applied: Option<BTreeMap<MeshKey, MeshPeer>>,
     changes: Vec<PeerChange>,
 }
 
 #[derive(Debug, Default)]
 struct Interface {
     config: MeshConfig,
-    own: Option<PublicKey>,
-    statuses: BTreeMap<PublicKey, PeerStatus>,
+    own: Option<MeshKey>,
+    statuses: BTreeMap<MeshKey, PeerStatus>,
 }
 
 impl FakeMesh {
@@ -52,12 +52,12 @@ impl FakeMesh {
 
     /// Returns the public key in use.
     #[must_use]
-    pub fn own(&self) -> Option<PublicKey> {
+    pub fn own(&self) -> Option<MeshKey> {
         self.device().interface.as_ref().and_then(|interface| interface.own)
     }
 
     /// Sets the status of a peer, including its endpoint, as if a packet had arrived from it.
-    pub fn hear(&self, from: PublicKey, status: PeerStatus) {
+    pub fn hear(&self, from: MeshKey, status: PeerStatus) {
         if let Some(interface) = &mut self.device().interface {
             if let Some(peer) = interface.config.peers.get_mut(&from) {
                 peer.endpoint = status.endpoint;
@@ -121,7 +121,7 @@ impl MeshDevice for FakeMesh {
         Ok(self.device().interface.as_ref().map(|interface| interface.config.clone()))
     }
 
-    async fn peers(&self) -> Result<BTreeMap<PublicKey, PeerStatus>, NetError> {
+    async fn peers(&self) -> Result<BTreeMap<MeshKey, PeerStatus>, NetError> {
         let device = self.device();
         Ok(device.interface.as_ref().map(|i| i.statuses.clone()).unwrap_or_default())
     }

@@ -1,8 +1,8 @@
 //! Runs the conformance suites on the fakes.
 
 use jaco_net::{
-    Firewall, MeshConfig, MeshDevice, MeshPeer, NoFirewall, PeerChange, PeerStatus, PrivateKey,
-    PublicKey, Ruleset,
+    Firewall, MeshConfig, MeshDevice, MeshKey, MeshPeer, NoFirewall, PeerChange, PeerStatus,
+    PrivateKey, Ruleset,
     testing::{FakeFirewall, FakeMesh, firewall_suite, mesh_suite},
 };
 
@@ -20,8 +20,8 @@ async fn the_fake_mesh_conforms() {
 #[tokio::test]
 async fn the_fake_mesh_touches_no_peer_that_stays_and_keeps_where_one_was_heard_from() {
     let mesh = FakeMesh::default();
-    let stays = PublicKey([1; 32]);
-    let goes = PublicKey([2; 32]);
+    let stays = MeshKey([1; 32]);
+    let goes = MeshKey([2; 32]);
     let peer = |n| MeshPeer {
         endpoint: None,
         allowed: [format!("10.244.{n}.0/24").parse().unwrap()].into(),

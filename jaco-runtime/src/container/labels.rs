@@ -32,13 +32,4 @@ pub mod label {
     /// The mode in which the engine forwards packets to the containers of a network. Absent when the engine has only
     /// one, and for its default mode if other nodes reach the containers in that mode, too.
     pub const GATEWAY_MODE: &str = "jaco.gateway_mode";
-
-    /// Former name of [`SCHEDULED_RUN`].
-    #[deprecated(since = "0.1.1", note = "renamed to `SCHEDULED_RUN`")]
-    #[doc(hidden)]
-    pub const TICK: &str = SCHEDULED_RUN;
-    /// Former name of [`MAIN_CONTAINER`].
-    #[deprecated(since = "0.1.1", note = "renamed to `MAIN_CONTAINER`")]
-    #[doc(hidden)]
-    pub const LEAD: &str = MAIN_CONTAINER;
 }

@@ -4,7 +4,6 @@
 //! makes no decisions, does not remember the desired state, and never touches an object that the request does not name.
 
 mod capability;
-mod compat;
 mod credentials;
 mod delegate;
 mod error;
@@ -22,7 +21,6 @@ use std::{
 
 use async_trait::async_trait;
 pub use capability::Capability;
-pub use compat::*;
 pub use credentials::{
     Credential, Credentials, NoCredentials, PullLogin, longest_prefix, registry_host,
 };

@@ -9,7 +9,6 @@
 
 mod agent;
 mod bounded;
-mod compat;
 mod dependencies;
 mod diff;
 mod engine;
@@ -35,7 +34,6 @@ pub(crate) mod volumes;
 mod worker;
 
 pub use agent::{AgentOptions, RuntimeAgent};
-pub use compat::*;
 pub use engine::DependencyWatch;
 pub use images::cleaner::{ImageCleaner, ImageNeeds};
 pub use images::usage::NeededImages;

@@ -3,9 +3,6 @@
 //! Input: an assigned replica. Output: requests for its container, networks and volumes. This module never looks at
 //! what the engine has.
 
-mod compat;
-
-pub use compat::*;
 use std::sync::Arc;
 
 use jaco_model::model::{

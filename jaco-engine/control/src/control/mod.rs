@@ -5,7 +5,6 @@
 //! and must not act on a node.
 
 mod certificates;
-mod compat;
 mod driver;
 mod former_hosts;
 mod group;
@@ -34,7 +33,6 @@ use tokio_util::sync::CancellationToken;
 
 pub use certificates::{AcmeOptions, Issuer, ServedProtocols};
 pub use certificates::{PemCertificate, open_certificate, seal_certificate};
-pub use compat::*;
 pub use driver::TaskStatus;
 pub use group::TakeBackup;
 pub use group::{Group, Rekey};

@@ -10,7 +10,6 @@ mod api;
 mod backups;
 mod certificates;
 mod cluster;
-mod compat;
 mod deployments;
 mod edge;
 mod exec;
@@ -34,7 +33,6 @@ mod volumes;
 pub use api::{Api, ClusterInit, CreatedCluster, Joined, Membership};
 pub use backups::prepare as prepare_backup;
 pub use cluster::rekey::ClusterKeys;
-pub use compat::*;
 #[doc(hidden)]
 pub use edge::OwnEdge;
 pub use exec::containers::{

@@ -4,7 +4,6 @@
 //! come from the identity, never from a request. Private keys must never be printed.
 
 mod authority;
-mod compat;
 mod credentials;
 mod files;
 mod identity;
@@ -14,7 +13,6 @@ mod token;
 mod verify;
 
 pub use authority::{Authority, NODE_CERTIFICATE_LIFE};
-pub use compat::*;
 pub use credentials::Credentials;
 pub use files::NodeFiles;
 pub use identity::{NodeIdentity, PeerIdentity, SigningRequest, peer_identity};

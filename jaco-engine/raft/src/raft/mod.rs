@@ -4,7 +4,6 @@
 //! the [`RaftStatus`]. It must not decide anything about the cluster or depend on the meaning of commands.
 
 mod addresses;
-mod compat;
 mod contacts;
 mod digests;
 mod enrol;
@@ -32,7 +31,6 @@ mod types;
 pub mod voters;
 mod writer;
 
-pub use compat::*;
 #[doc(hidden)]
 pub use digests::StateDigester;
 pub use error::{FormatError, RaftError};

@@ -211,31 +211,6 @@ impl SimulatedNetwork {
         let place = place.into();
         self.lock().per_direction.retain(|(from, to), _| *from != place && *to != place);
     }
-
-    /// Former name of [`Self::set_conditions`].
-    #[deprecated(since = "0.1.1", note = "renamed to `set_conditions`")]
-    #[doc(hidden)]
-    pub fn set_weather(&self, conditions: NetworkConditions) {
-        self.set_conditions(conditions);
-    }
-    /// Former name of [`Self::set_conditions_between`].
-    #[deprecated(since = "0.1.1", note = "renamed to `set_conditions_between`")]
-    #[doc(hidden)]
-    pub fn set_weather_of(
-        &self,
-        from: impl Into<Place>,
-        to: impl Into<Place>,
-        conditions: NetworkConditions,
-    ) {
-        self.set_conditions_between(from, to, conditions);
-    }
-    /// Former name of [`Self::clear_conditions_of`].
-    #[deprecated(since = "0.1.1", note = "renamed to `clear_conditions_of`")]
-    #[doc(hidden)]
-    pub fn clear_weather_of(&self, place: impl Into<Place>) {
-        self.clear_conditions_of(place);
-    }
-
     fn lock(&self) -> MutexGuard<'_, NetworkState> {
         self.state.lock_anyway()
     }
@@ -414,8 +389,3 @@ impl PeerTransport for SimulatedTransport {
         }
     }
 }
-
-/// Former name of [`NetworkConditions`].
-#[deprecated(since = "0.1.1", note = "renamed to `NetworkConditions`")]
-#[doc(hidden)]
-pub type Weather = NetworkConditions;

@@ -72,16 +72,6 @@ pub struct ReplayedEntry {
     pub content: EntryContent,
 }
 
-/// Former name of [`EntryContent`].
-#[deprecated(since = "0.1.1", note = "renamed to `EntryContent`")]
-#[doc(hidden)]
-pub type Content = EntryContent;
-
-/// Former name of [`ReplayedEntry`].
-#[deprecated(since = "0.1.1", note = "renamed to `ReplayedEntry`")]
-#[doc(hidden)]
-pub type Step = ReplayedEntry;
-
 /// The committed log with the state after each entry.
 #[derive(Debug, Default)]
 pub struct Replay {

@@ -5,7 +5,6 @@
 //! clock and does no I/O.
 
 mod backoff;
-mod compat;
 mod failure;
 mod settings;
 mod step;
@@ -13,7 +12,6 @@ mod step;
 mod tests;
 
 pub use backoff::{RATE_LIMIT_DELAY, RETRY_DELAY, RETRY_DELAY_CAP, delay};
-pub use compat::*;
 pub use failure::{IssuanceFailure, IssuanceFailureKind};
 pub use settings::{IssuanceSettings, LETS_ENCRYPT, LETS_ENCRYPT_STAGING};
 pub use step::{

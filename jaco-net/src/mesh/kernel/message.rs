@@ -15,7 +15,7 @@ use netlink_packet_wireguard::{
     WireguardPeer, WireguardPeerAttribute, WireguardPeerFlags,
 };
 
-use crate::mesh::{MeshPeer, PeerChange, PeerStatus, PrivateKey, PublicKey};
+use crate::mesh::{MeshKey, MeshPeer, PeerChange, PeerStatus, PrivateKey};
 
 /// Maximum number of prefixes in one message. An attribute is limited to 64 KiB; 500 prefixes take at most 20 KiB.
 const MAX_PREFIXES_PER_MESSAGE: usize = 500;
@@ -25,10 +25,10 @@ const MAX_PEERS_PER_MESSAGE: usize = 100;
 /// The state of the interface that WireGuard knows. The rest comes from rtnetlink.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct WireguardState {
-    pub(super) public_key: Option<PublicKey>,
+    pub(super) public_key: Option<MeshKey>,
     pub(super) listen_port: u16,
-    pub(super) peers: BTreeMap<PublicKey, MeshPeer>,
-    pub(super) statuses: BTreeMap<PublicKey, PeerStatus>,
+    pub(super) peers: BTreeMap<MeshKey, MeshPeer>,
+    pub(super) statuses: BTreeMap<MeshKey, PeerStatus>,
 }
 
 /// Builds the messages that change the interface; none if nothing differs.
@@ -38,7 +38,7 @@ pub(super) fn build_requests(
     key: Option<&PrivateKey>,
     port: Option<u16>,
     changes: &[PeerChange],
-    held: &BTreeMap<PublicKey, MeshPeer>,
+    held: &BTreeMap<MeshKey, MeshPeer>,
 ) -> Vec<Vec<WireguardAttribute>> {
     let mut first = Vec::new();
     first.extend(key.map(|key| WireguardAttribute::PrivateKey(*key.expose())));
@@ -66,7 +66,7 @@ pub(super) fn build_requests(
 /// Splits one change so that its prefixes fit into messages. Returns each part with its number of prefixes.
 fn split_change(
     change: &PeerChange,
-    held: &BTreeMap<PublicKey, MeshPeer>,
+    held: &BTreeMap<MeshKey, MeshPeer>,
 ) -> Vec<(WireguardPeer, usize)> {
     let (key, peer) = match change {
         PeerChange::Remove(key) => {
@@ -102,7 +102,7 @@ fn split_change(
     pieces
 }
 
-fn key_of(key: PublicKey) -> WireguardPeerAttribute {
+fn key_of(key: MeshKey) -> WireguardPeerAttribute {
     WireguardPeerAttribute::PublicKey(key.0)
 }
 
@@ -127,7 +127,7 @@ pub(super) fn parse_state(attributes: &[WireguardAttribute], now: Duration) -> W
     let mut held = WireguardState::default();
     for attribute in attributes {
         match attribute {
-            WireguardAttribute::PublicKey(key) => held.public_key = Some(PublicKey(*key)),
+            WireguardAttribute::PublicKey(key) => held.public_key = Some(MeshKey(*key)),
             WireguardAttribute::ListenPort(port) => held.listen_port = *port,
             WireguardAttribute::Peers(peers) => {
                 for peer in peers.iter() {
@@ -143,7 +143,7 @@ pub(super) fn parse_state(attributes: &[WireguardAttribute], now: Duration) -> W
 /// Adds a peer. A peer with many prefixes comes in several parts, which are merged.
 fn add_peer(held: &mut WireguardState, peer: &WireguardPeer, now: Duration) {
     let key = peer.iter().find_map(|attribute| match attribute {
-        WireguardPeerAttribute::PublicKey(key) => Some(PublicKey(*key)),
+        WireguardPeerAttribute::PublicKey(key) => Some(MeshKey(*key)),
         _ => None,
     });
     let Some(key) = key else { return };
@@ -213,8 +213,8 @@ mod tests {
     fn what_is_told_is_what_is_read() {
         let endpoint = Some("192.0.2.1:51820".parse().unwrap());
         let peers = BTreeMap::from([
-            (PublicKey([1; 32]), peer(endpoint, 3)),
-            (PublicKey([2; 32]), MeshPeer { keepalive: None, ..peer(None, 0) }),
+            (MeshKey([1; 32]), peer(endpoint, 3)),
+            (MeshKey([2; 32]), MeshPeer { keepalive: None, ..peer(None, 0) }),
         ]);
         let changes = crate::mesh::changes(&BTreeMap::new(), &peers);
         let requests = build_requests(None, Some(51820), &changes, &BTreeMap::new());
@@ -233,10 +233,10 @@ mod tests {
         let many = (0..1000u32).map(|n| {
             let mut key = [0; 32];
             key[..4].copy_from_slice(&n.to_be_bytes());
-            (PublicKey(key), peer(None, 2))
+            (MeshKey(key), peer(None, 2))
         });
         let mut peers: BTreeMap<_, _> = many.collect();
-        peers.insert(PublicKey([9; 32]), peer(None, 4000));
+        peers.insert(MeshKey([9; 32]), peer(None, 4000));
         let changes = crate::mesh::changes(&BTreeMap::new(), &peers);
         let requests = build_requests(None, None, &changes, &BTreeMap::new());
         for request in &requests {
@@ -249,12 +249,12 @@ mod tests {
     #[test]
     fn an_endpoint_that_stays_is_not_told_again() {
         let endpoint = Some("192.0.2.1:51820".parse().unwrap());
-        let before = BTreeMap::from([(PublicKey([1; 32]), peer(endpoint, 1))]);
-        let after = BTreeMap::from([(PublicKey([1; 32]), peer(endpoint, 2))]);
+        let before = BTreeMap::from([(MeshKey([1; 32]), peer(endpoint, 1))]);
+        let after = BTreeMap::from([(MeshKey([1; 32]), peer(endpoint, 2))]);
         let changes = crate::mesh::changes(&before, &after);
         let reported = apply_requests(&build_requests(None, None, &changes, &before));
-        assert_eq!(reported.peers[&PublicKey([1; 32])].endpoint, None);
-        assert_eq!(reported.peers[&PublicKey([1; 32])].allowed.len(), 2);
+        assert_eq!(reported.peers[&MeshKey([1; 32])].endpoint, None);
+        assert_eq!(reported.peers[&MeshKey([1; 32])].allowed.len(), 2);
     }
 
     #[test]
@@ -262,11 +262,11 @@ mod tests {
         let at = |seconds| {
             let time = WireguardTimeSpec { seconds, nano_seconds: 0 };
             let peer = WireguardPeer(vec![
-                key_of(PublicKey([1; 32])),
+                key_of(MeshKey([1; 32])),
                 WireguardPeerAttribute::LastHandshake(time),
             ]);
             let held = apply_requests(&[vec![WireguardAttribute::Peers(vec![peer])]]);
-            held.statuses[&PublicKey([1; 32])].last_handshake
+            held.statuses[&MeshKey([1; 32])].last_handshake
         };
         assert_eq!(at(0), None);
         assert_eq!(at(990), Some(Duration::from_secs(10)));

@@ -16,7 +16,7 @@ use tokio::sync::{Mutex, watch};
 use self::message::WireguardState;
 pub(super) use self::socket::probe;
 use super::{
-    MeshConfig, MeshDevice, MeshKind, MeshPeer, PeerStatus, PrivateKey, PublicKey, changes,
+    MeshConfig, MeshDevice, MeshKey, MeshKind, MeshPeer, PeerStatus, PrivateKey, changes,
     link::{InterfaceFilter, Link, Links, Watcher, destinations},
     mtu::Path,
     path_mtu, settle,
@@ -28,7 +28,7 @@ use crate::NetError;
 pub struct KernelMesh {
     name: Arc<str>,
     /// The peers of the last `apply`. Its lock also serializes changes of the interface.
-    applied: Arc<Mutex<Option<BTreeMap<PublicKey, MeshPeer>>>>,
+    applied: Arc<Mutex<Option<BTreeMap<MeshKey, MeshPeer>>>>,
     watcher: Arc<Watcher>,
 }
 
@@ -102,7 +102,7 @@ impl MeshDevice for KernelMesh {
         }))
     }
 
-    async fn peers(&self) -> Result<BTreeMap<PublicKey, PeerStatus>, NetError> {
+    async fn peers(&self) -> Result<BTreeMap<MeshKey, PeerStatus>, NetError> {
         Ok(self.read_state().await?.map(|(_, _, held)| held.statuses).unwrap_or_default())
     }
 

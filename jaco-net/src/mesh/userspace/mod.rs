@@ -18,7 +18,7 @@ use tokio::sync::{Mutex, watch};
 
 use self::tunnel::Tunnel;
 use super::{
-    MeshConfig, MeshDevice, MeshKind, MeshPeer, PeerStatus, PrivateKey, PublicKey,
+    MeshConfig, MeshDevice, MeshKey, MeshKind, MeshPeer, PeerStatus, PrivateKey,
     link::{InterfaceFilter, Link, Links, Watcher, destinations},
     mtu::Path,
     path_mtu, settle,
@@ -39,7 +39,7 @@ struct Running {
     /// The index of the interface. One with the same name and another index belongs to another program.
     index: u32,
     /// The peers of the last `apply`.
-    applied: Option<BTreeMap<PublicKey, MeshPeer>>,
+    applied: Option<BTreeMap<MeshKey, MeshPeer>>,
 }
 
 impl std::fmt::Debug for UserspaceMesh {
@@ -143,7 +143,7 @@ impl MeshDevice for UserspaceMesh {
         }))
     }
 
-    async fn peers(&self) -> Result<BTreeMap<PublicKey, PeerStatus>, NetError> {
+    async fn peers(&self) -> Result<BTreeMap<MeshKey, PeerStatus>, NetError> {
         let running = self.running.lock().await;
         let alive = running.as_ref().filter(|run| run.tunnel.is_alive());
         let Some(run) = alive else { return Ok(BTreeMap::new()) };

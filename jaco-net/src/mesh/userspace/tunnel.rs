@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     NetError,
-    mesh::{MeshConfig, MeshPeer, PeerChange, PeerStatus, PrivateKey, PublicKey, changes},
+    mesh::{MeshConfig, MeshKey, MeshPeer, PeerChange, PeerStatus, PrivateKey, changes},
 };
 
 /// Time limit for the library's tasks to release the UDP port.
@@ -37,7 +37,7 @@ pub(super) struct Tunnel {
 }
 
 /// The configuration and the status of each peer.
-pub(super) type Peers = BTreeMap<PublicKey, (MeshPeer, PeerStatus)>;
+pub(super) type Peers = BTreeMap<MeshKey, (MeshPeer, PeerStatus)>;
 
 impl Tunnel {
     /// Creates the interface and the protocol behind it, without peers. `changed` is notified when either fails.
@@ -80,7 +80,7 @@ impl Tunnel {
         &mut self,
         key: &PrivateKey,
         config: &MeshConfig,
-        peers: &BTreeMap<PublicKey, MeshPeer>,
+        peers: &BTreeMap<MeshKey, MeshPeer>,
     ) -> Result<(), NetError> {
         self.mtu.send_if_modified(|mtu| replace_if_different(mtu, mtu_to_u16(config.mtu)));
         let held = self.peers().await.into_iter().map(|(key, (peer, _))| (key, peer)).collect();
@@ -136,7 +136,7 @@ fn mtu_to_u16(mtu: u32) -> u16 {
     mtu.try_into().unwrap_or(u16::MAX)
 }
 
-fn x25519_key(key: PublicKey) -> x25519::PublicKey {
+fn x25519_key(key: MeshKey) -> x25519::PublicKey {
     x25519::PublicKey::from(key.0)
 }
 
@@ -144,7 +144,7 @@ fn keepalive_seconds(pause: Option<Duration>) -> Option<u16> {
     pause.map(|pause| pause.as_secs().try_into().unwrap_or(u16::MAX)).filter(|pause| *pause > 0)
 }
 
-fn new_peer(key: PublicKey, peer: &MeshPeer) -> Peer {
+fn new_peer(key: MeshKey, peer: &MeshPeer) -> Peer {
     let mut new = Peer::new(x25519_key(key));
     new.endpoint = peer.endpoint;
     new.keepalive = keepalive_seconds(peer.keepalive);
@@ -158,7 +158,7 @@ fn update(held: &mut gotatun::device::configure::PeerMut, before: &MeshPeer, pee
     held.set_keepalive(keepalive_seconds(peer.keepalive));
     if before.allowed != peer.allowed {
         held.clear_allowed_ips();
-        let allowed = new_peer(PublicKey([0; 32]), peer).allowed_ips;
+        let allowed = new_peer(MeshKey([0; 32]), peer).allowed_ips;
         held.add_allowed_ips(allowed);
     }
     // An unchanged endpoint is not set, because the peer may have moved since it was read.
@@ -170,7 +170,7 @@ fn update(held: &mut gotatun::device::configure::PeerMut, before: &MeshPeer, pee
 fn peer_of(
     peer: &Peer,
     stats: &gotatun::device::configure::Stats,
-) -> (PublicKey, (MeshPeer, PeerStatus)) {
+) -> (MeshKey, (MeshPeer, PeerStatus)) {
     let prefix = |n: &_| format!("{n}").parse().ok();
     let held = MeshPeer {
         endpoint: peer.endpoint.map(canonical),
@@ -183,7 +183,7 @@ fn peer_of(
         received: stats.rx_bytes as u64,
         sent: stats.tx_bytes as u64,
     };
-    (PublicKey(peer.public_key.to_bytes()), (held, status))
+    (MeshKey(peer.public_key.to_bytes()), (held, status))
 }
 
 /// Converts an IPv4-mapped IPv6 address, which the dual-stack socket may report, to IPv4.

@@ -10,8 +10,8 @@ use std::{
 };
 
 use jaco_net::{
-    KernelMesh, MeshConfig, MeshDevice, MeshKind, MeshPeer, NetError, PeerStatus, PrivateKey,
-    PublicKey, UserspaceMesh, testing::MeshTampering,
+    KernelMesh, MeshConfig, MeshDevice, MeshKey, MeshKind, MeshPeer, NetError, PeerStatus,
+    PrivateKey, UserspaceMesh, testing::MeshTampering,
 };
 use tokio::runtime::{Builder, Runtime};
 
@@ -80,7 +80,7 @@ impl Node {
         self.config.peers.insert(other.public(), peer);
     }
 
-    pub(crate) fn public(&self) -> PublicKey {
+    pub(crate) fn public(&self) -> MeshKey {
         self.key.public()
     }
 
@@ -113,7 +113,7 @@ impl Node {
         self.run(async |device| device.read().await.unwrap())
     }
 
-    pub(crate) fn status(&self, of: PublicKey) -> PeerStatus {
+    pub(crate) fn status(&self, of: MeshKey) -> PeerStatus {
         self.run(async move |device| device.peers().await.unwrap().remove(&of).unwrap())
     }
 

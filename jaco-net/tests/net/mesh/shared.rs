@@ -6,7 +6,7 @@ use std::{
 };
 
 use jaco_net::{
-    MeshKind, MeshPeer, NetError, PrivateKey, PublicKey, mesh::PeerStatus, testing::mesh_suite,
+    MeshKey, MeshKind, MeshPeer, NetError, PrivateKey, mesh::PeerStatus, testing::mesh_suite,
 };
 use jaco_test_machine::Stopwatch;
 
@@ -212,7 +212,7 @@ fn holds_a_thousand_peers_and_changes_one(kind: MeshKind) {
         let block = |range: u8| format!("10.{}.{low}.0/24", range + high).parse().unwrap();
         let allowed = [block(100), block(110)].into();
         let peer = MeshPeer { endpoint: None, allowed, ..neighbour.clone() };
-        one.config.peers.insert(PublicKey(key), peer);
+        one.config.peers.insert(MeshKey(key), peer);
     }
     one.apply().unwrap();
     reaches(&one, &two);

@@ -1,8 +1,0 @@
-//! Former names of this module's items, which released programs still use.
-
-use super::IngressConfig;
-
-/// Former name of [`IngressConfig`].
-#[deprecated(since = "0.1.1", note = "renamed to `IngressConfig`")]
-#[doc(hidden)]
-pub type Picture = IngressConfig;
