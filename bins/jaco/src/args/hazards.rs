@@ -1,16 +1,14 @@
 //! Parses `--allow`, and asks a person about the hazards of a command.
 
-use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use jaco_client::{ApiError, Applied, Client, ErrorCode, Hazard, ResolvedManifest};
 
 use crate::{error::Error, output::Output};
 
 /// Returns the parser for the name of a hazard. It lists the names for help and completion.
 pub(crate) fn parser() -> impl TypedValueParser<Value = Hazard> {
-    let value = |hazard: &Hazard| {
-        PossibleValue::new(hazard.as_str()).alias(hazard.as_str().replace('-', "_"))
-    };
-    PossibleValuesParser::new(Hazard::ALL.iter().map(value)).try_map(|name| name.parse::<Hazard>())
+    let names = Hazard::ALL.iter().map(|hazard| hazard.as_str());
+    PossibleValuesParser::new(names).try_map(|name| name.parse::<Hazard>())
 }
 
 /// Formats the option that allows these hazards.

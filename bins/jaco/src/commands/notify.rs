@@ -89,7 +89,7 @@ pub struct AddTargetArgs {
 struct FilterArgs {
     /// Send only what concerns these deployments; globs, separated by commas (default: all, and
     /// the cluster itself).
-    #[arg(long, alias = "deployment", value_name = "GLOB", value_delimiter = ',')]
+    #[arg(long, value_name = "GLOB", value_delimiter = ',')]
     deployments: Vec<String>,
     /// Send only problems of at least this severity (default: warning).
     #[arg(long, value_enum, ignore_case = true)]

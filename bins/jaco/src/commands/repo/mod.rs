@@ -38,7 +38,6 @@ Examples:
     #[command(visible_alias = "ls")]
     List,
     /// Show a repository's options, keys, deployments and warnings.
-    #[command(alias = "inspect")]
     Show {
         /// Name of the repository.
         name: RepoName,

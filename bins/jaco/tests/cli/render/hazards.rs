@@ -47,7 +47,7 @@ async fn an_apply_needs_every_hazard_allowed() {
     assert!(partly.contains("[exit 1]") && partly.contains("`--allow volume-in-use`"), "{partly}");
     for options in [
         &["--allow", "volume-shared,volume-in-use"][..],
-        &["--allow", "Volume_Shared", "--allow=volume-in-use"],
+        &["--allow", "Volume-Shared", "--allow=volume-in-use"],
     ] {
         let text = jaco(&fake, &[&["apply", &manifest], options].concat()).await;
         assert!(text.starts_with("Applied revision") && !text.contains("hazard."), "{text}");
