@@ -106,8 +106,6 @@ pub use token::{IssueToken, IssuedToken};
 pub use top::{NodeTop, ReplicaTop, Top};
 pub use trust::{InvalidFingerprint, Trust};
 pub use upgrades::Release;
-#[allow(deprecated, reason = "released programs use it")]
-pub use volumes::compat::TransferOptions;
 pub use volumes::{
     CloneOptions, DeploymentRestoreOptions, DumpOptions, EvacuateOptions, ExportOptions,
     ForgetVolumeOptions, ImportOptions, MoveOptions, PromoteOptions, RemoveVolumeOptions,

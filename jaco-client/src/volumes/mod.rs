@@ -6,7 +6,6 @@
 mod applications;
 mod archives;
 mod backups;
-pub(crate) mod compat;
 mod handle;
 mod options;
 mod removal;

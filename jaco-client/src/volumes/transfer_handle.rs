@@ -126,7 +126,7 @@ fn describe_failure(transfer: &VolumeTransfer) -> ApiError {
 #[derive(Debug, Clone)]
 pub struct StartedTransfer {
     handle: TransferHandle,
-    pub(super) accepted: VolumeTransfer,
+    accepted: VolumeTransfer,
 }
 
 impl StartedTransfer {

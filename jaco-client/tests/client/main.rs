@@ -9,6 +9,5 @@ mod images;
 mod manifests;
 mod restarts;
 mod streams;
-mod transfer_options;
 mod trust;
 mod volumes;

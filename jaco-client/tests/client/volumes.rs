@@ -1,18 +1,49 @@
 //! Handles of volumes and transfers, against the fake cluster.
 
-use std::time::Duration;
+use std::{io, time::Duration};
 
-use futures::TryStreamExt as _;
+use bytes::Bytes;
+use futures::{Stream, TryStreamExt as _, stream};
 use jaco_client::{
-    ApiError, CloneOptions, Error, ErrorCode, ErrorSubcode, ExportOptions, ImportOptions,
-    MoveOptions, RestoreOptions, StartedTransfer, VolumeId, model::TransferPhase,
-    testing::FakeCluster,
+    ApiError, CloneOptions, CopyId, Error, ErrorCode, ErrorSubcode, EvacuateOptions, ExportOptions,
+    ImportOptions, MoveOptions, PromoteOptions, RestoreOptions, StartedTransfer, VolumeId,
+    model::{NodeName, TransferPhase},
+    testing::{FakeCluster, pb},
 };
 use tokio::time::Instant;
 
-use super::transfer_options::{COPY, archive, cluster_with_volume};
-
 const TIMEOUT: Duration = Duration::from_secs(600);
+const COPY: &str = "5f2c01d9a7e3";
+
+/// Returns a cluster in which `shop/data` is on `node-a`, and has a copy on `node-b`.
+fn cluster_with_volume() -> FakeCluster {
+    let volume = pb::VolumeSummary {
+        id: "shop/data".into(),
+        name: "jaco_shop_data".into(),
+        deployment: "shop".into(),
+        node: "node-a".into(),
+        ..Default::default()
+    };
+    let copy = pb::VolumeCopy {
+        id: COPY.into(),
+        role: "standing".into(),
+        node: "node-b".into(),
+        consistency: "pause".into(),
+        ..Default::default()
+    };
+
+    let fake = FakeCluster::default();
+    fake.edit(|tables| tables.volumes.push(volume));
+    fake.edit_transfers(|tables| {
+        tables.copies.push(copy);
+        tables.archives.insert("shop/data".into(), b"old".into());
+    });
+    fake
+}
+
+fn archive() -> impl Stream<Item = io::Result<Bytes>> {
+    stream::iter([Ok(Bytes::from("new"))])
+}
 
 /// Starts a move that stays queued.
 async fn start_held_move(fake: &FakeCluster) -> StartedTransfer {
@@ -37,6 +68,45 @@ async fn a_clone_and_a_restore_replace_the_volume_of_the_handle() {
         assert_eq!(done.volumes[0].id, "shop/data");
         assert_eq!(done.destination.unwrap().volume_id(), *staging.id());
     }
+}
+
+#[tokio::test]
+async fn a_dry_run_changes_nothing() {
+    let fake = cluster_with_volume();
+    let client = fake.client();
+    let volume = client.volume("shop/data");
+    let staging = client.volume("staging/data");
+
+    volume.plan_move(&MoveOptions::new()).await.unwrap();
+    client.plan_evacuation(&"node-a".parse().unwrap(), &EvacuateOptions::new()).await.unwrap();
+    staging.plan_clone_from("shop/data", &CloneOptions::new()).await.unwrap();
+    volume.plan_import(&ImportOptions::new()).await.unwrap();
+    volume.plan_restore(&RestoreOptions::new()).await.unwrap();
+    volume.plan_promotion(&PromoteOptions::new()).await.unwrap();
+
+    fake.edit_transfers(|tables| {
+        assert_eq!(tables.transfers, []);
+        assert_eq!(tables.archives["shop/data"], b"old");
+    });
+}
+
+#[tokio::test]
+async fn a_source_node_that_lacks_the_selected_copy_is_refused() {
+    let client = cluster_with_volume().client();
+    let node = |name| NodeName::new(name).unwrap();
+    let clone = CloneOptions::new().with_copy(CopyId::from(COPY)).with_source_node(node("node-c"));
+    let export_from =
+        |name| ExportOptions::new().with_copy(CopyId::from(COPY)).with_source_node(node(name));
+    let volume = client.volume("shop/data");
+
+    for error in [
+        client.volume("staging/data").start_clone_from("shop/data", &clone).await.unwrap_err(),
+        volume.start_export(&export_from("node-c")).await.unwrap_err(),
+    ] {
+        assert_eq!(error.code(), Some(ErrorCode::ValidationFailed));
+        assert!(error.to_string().contains("`from`"), "{error}");
+    }
+    assert!(volume.start_export(&export_from("node-b")).await.is_ok());
 }
 
 #[tokio::test]

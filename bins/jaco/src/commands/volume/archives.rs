@@ -21,7 +21,6 @@ use jaco_model::model::{
 use serde::Serialize;
 
 use super::{
-    compat::{NodeAsSource, NodeAsTarget},
     follow::show_progress,
     report::{finish, print_dry_run, print_warnings, warn_if_created},
     transfers::TransferTimeLimit,
@@ -57,10 +56,8 @@ pub struct ExportArgs {
     /// Source node, if several nodes have the volume.
     #[arg(long, value_name = "NODE", add = complete::nodes())]
     from: Option<NodeName>,
-    #[command(flatten)]
-    deprecated: NodeAsSource,
     /// Write the volume's newest dump instead; see `jaco volume backups`.
-    #[arg(long, conflicts_with_all = ["copy", "from", "node"])]
+    #[arg(long, conflicts_with_all = ["copy", "from"])]
     dump: bool,
     /// Use the newest dump up to this time, such as 2h ago, 23:46, yesterday or 2026-12-28 23:46, or the dump with this ID. A date alone stands for its start in UTC.
     #[arg(long, value_name = "TIME", requires = "dump")]
@@ -94,8 +91,6 @@ pub struct ImportArgs {
     /// Target node, if the volume is new or several nodes have it.
     #[arg(long, value_name = "NODE", add = complete::nodes())]
     to: Option<NodeName>,
-    #[command(flatten)]
-    deprecated: NodeAsTarget,
     #[command(flatten)]
     allow: AllowFlag,
     /// Show the volume, its node and its services without reading the archive or changing anything.
@@ -197,8 +192,7 @@ async fn export_group(
 ) -> Result<(), Error> {
     fs::create_dir_all(directory).map_err(|source| cannot_write(directory, source))?;
 
-    let from = args.from.clone().or(args.deprecated.read(out));
-    let options = ExportOptions::new().with_source_node(from);
+    let options = ExportOptions::new().with_source_node(args.from.clone());
     let started = client.volume(&args.volume).start_group_export(&options).await?;
     let done = wait_for_copy(&started, out).await?;
 
@@ -316,8 +310,8 @@ async fn open_download(
         return Ok(volume.read_dump(&DumpOptions::new().with_latest_time(latest_time)).await?);
     }
 
-    let from = args.from.clone().or(args.deprecated.read(out));
-    let options = ExportOptions::new().with_source_node(from).with_copy(args.copy.clone());
+    let options =
+        ExportOptions::new().with_source_node(args.from.clone()).with_copy(args.copy.clone());
     let export = volume.start_export(&options).await?;
 
     if let Some(transfer) = export.transfer() {
@@ -333,7 +327,7 @@ pub(super) async fn import(
 ) -> Result<(), Error> {
     let volume = client.volume(args.volume);
     let options = ImportOptions::new()
-        .with_target_node(args.to.or(args.deprecated.read(out)))
+        .with_target_node(args.to)
         .with_strip_components(args.strip_components)
         .with_allowed(args.allow.allow);
 

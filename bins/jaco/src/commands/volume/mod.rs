@@ -3,7 +3,6 @@
 pub(crate) mod applications;
 mod archives;
 mod backups;
-mod compat;
 pub(crate) mod follow;
 mod removal;
 mod report;

@@ -10,7 +10,6 @@ use jaco_model::model::{
 };
 
 use super::{
-    compat::NodeAsTarget,
     follow::{limit_wait, show_progress, wait_for_services},
     report::{announce, describe_result, name_previous_data, print_dry_run, print_warnings},
     transfers::TransferWait,
@@ -47,15 +46,13 @@ pub struct RestoreVolumeArgs {
     /// Target node (default: the volume's node, or another one if that is down).
     #[arg(long, value_name = "NODE", add = complete::nodes())]
     to: Option<NodeName>,
-    #[command(flatten)]
-    deprecated: NodeAsTarget,
     /// Restore only this volume, into the volume with this ID.
     #[arg(long = "as", value_name = "DEPLOYMENT/NAME", requires = "name")]
     #[arg(add = complete::volumes())]
     destination: Option<VolumeId>,
     /// Use this copy instead of a backup, on the copy's node; see `jaco volume copies`.
     #[arg(long, value_name = "ID", requires = "name")]
-    #[arg(conflicts_with_all = ["at", "to", "node", "destination", "partial"])]
+    #[arg(conflicts_with_all = ["at", "to", "destination", "partial"])]
     copy: Option<CopyId>,
     /// Leave out the files that are damaged in the backup, instead of failing.
     #[arg(long)]
@@ -86,8 +83,7 @@ pub(super) async fn run(
         Some(BackupChoice::Id(id)) => (None, Some(id)),
         None => (None, args.backup.take()),
     };
-    let node = args.to.take().or(args.deprecated.read(out));
-    let choice = RestoreChoice { latest_time, backup, node };
+    let choice = RestoreChoice { latest_time, backup, node: args.to.take() };
 
     let is_of_one = choice.backup.is_some() || args.copy.is_some() || args.destination.is_some();
     let is_of_cluster = args.lost && args.name.is_none();

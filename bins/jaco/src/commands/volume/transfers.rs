@@ -7,7 +7,6 @@ use jaco_client::{Client, CloneOptions, EvacuateOptions, MoveOptions};
 use jaco_model::model::{Availability, CopyId, NodeName, TransferKind, VolumeId, VolumeRef};
 
 use super::{
-    compat::NodeAsSource,
     follow::{follow, wait_for},
     report::{
         announce, describe_plan, describe_result, finish, print_dry_run, print_warnings,
@@ -52,8 +51,6 @@ pub struct MoveArgs {
     /// Target node (default: chosen by the cluster).
     #[arg(long, value_name = "NODE", add = complete::nodes())]
     to: Option<NodeName>,
-    #[command(flatten)]
-    deprecated: NodeAsSource,
     /// Show the size and the expected downtime without changing anything.
     #[arg(long)]
     dry_run: bool,
@@ -76,8 +73,6 @@ pub struct CloneArgs {
     /// Target node, if the destination is new or several nodes have it.
     #[arg(long, value_name = "NODE", add = complete::nodes())]
     to: Option<NodeName>,
-    #[command(flatten)]
-    deprecated: NodeAsSource,
     /// Read this copy instead of the volume; see `jaco volume copies`.
     #[arg(long, value_name = "ID")]
     copy: Option<CopyId>,
@@ -99,8 +94,7 @@ pub(super) async fn run_move(
     out: &mut Output,
 ) -> Result<(), Error> {
     let volume = client.volume(args.volume);
-    let from = args.from.or(args.deprecated.read(out));
-    let options = MoveOptions::new().with_source_node(from).with_target_node(args.to);
+    let options = MoveOptions::new().with_source_node(args.from).with_target_node(args.to);
 
     if args.dry_run {
         let plan = volume.plan_move(&options).await?;
@@ -118,9 +112,8 @@ pub(super) async fn run_clone(
     out: &mut Output,
 ) -> Result<(), Error> {
     let destination = client.volume(args.destination);
-    let from = args.from.or(args.deprecated.read(out));
     let options = CloneOptions::new()
-        .with_source_node(from)
+        .with_source_node(args.from)
         .with_target_node(args.to)
         .with_copy(args.copy)
         .with_only(args.only);

@@ -1,7 +1,6 @@
 //! Tests the commands that show or change volumes, or take a node or a deployment away from them.
 
-use clap::{Parser as _, error::ErrorKind};
-use jaco_cli::{cli::Cli, output::Width};
+use jaco_cli::output::Width;
 use jaco_client::testing::{FakeCluster, pb};
 use jaco_model::error::{ApiError, ErrorCode};
 
@@ -392,7 +391,7 @@ async fn backups_are_taken_listed_and_restored_and_gaps_are_named() {
 }
 
 #[tokio::test]
-async fn the_deprecated_node_flag_keeps_its_meaning_and_its_output() {
+async fn from_and_to_select_the_node_of_a_volume() {
     // The volume is on both nodes, and the fake prefers node-a, so the output shows the selection.
     for (command, flag, expected) in [
         ("move shop/data --dry-run", "--from", "from node-b"),
@@ -401,20 +400,10 @@ async fn the_deprecated_node_flag_keeps_its_meaning_and_its_output() {
         ("import shop/data --dry-run", "--to", "on node-b"),
         ("restore shop/data --dry-run", "--to", "on node-b"),
     ] {
-        let run = async |flag: &str| {
-            let line = format!("volume {command} {flag} node-b");
-            jaco(&shop_with_volumes(), &Vec::from_iter(line.split(' '))).await
-        };
-        let current = run(flag).await;
-        let deprecated = run("--node").await;
+        let line = format!("volume {command} {flag} node-b");
+        let text = jaco(&shop_with_volumes(), &Vec::from_iter(line.split(' '))).await;
 
-        assert!(current.contains(expected) && !current.contains("[stderr]"), "{current}");
-        assert_eq!(stdout(&deprecated), current);
-        assert!(deprecated.contains(&format!("use `{flag} node-b`")), "{deprecated}");
-
-        let both = format!("jaco volume {command} {flag} node-a --node node-b");
-        let error = Cli::try_parse_from(both.split(' ')).unwrap_err();
-        assert_eq!(error.kind(), ErrorKind::ArgumentConflict, "{command}");
+        assert!(text.contains(expected) && !text.contains("[stderr]"), "{text}");
     }
 }
 
