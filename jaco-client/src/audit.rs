@@ -1,11 +1,8 @@
 //! The audit log.
 
-use futures::{
-    Stream, StreamExt as _, TryStreamExt as _,
-    future::{self, BoxFuture},
-};
+use futures::{Stream, StreamExt as _, TryStreamExt as _, future::BoxFuture};
 use jaco_model::{
-    model::{AuditClassifier, AuditEvent, AuditKind, AuditRecord, AuditType, Identity, Timestamp},
+    model::{AuditRecord, AuditType, Identity, Timestamp},
     pb,
 };
 
@@ -62,48 +59,19 @@ impl AuditQuery {
     pub fn with_follow(self, follow: bool) -> Self {
         Self { follow, ..self }
     }
-
-    /// Returns a filter that nodes of every release accept, and that selects at least these events.
-    fn widen(&self) -> AuditFilter {
-        // The broad type of a later release's type is unknown, so that needs all events.
-        let kinds: Option<_> = self.types.iter().map(AuditType::broad_kind).collect();
-
-        AuditFilter {
-            since: self.since,
-            until: self.until,
-            kinds: kinds.unwrap_or_default(),
-            identity: self.identity.clone(),
-            follow: self.follow,
-        }
-    }
-}
-
-/// Selects the events of [`Client::audit`].
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct AuditFilter {
-    /// Only events at or after this time.
-    pub since: Option<Timestamp>,
-    /// Only events at or before this time.
-    pub until: Option<Timestamp>,
-    /// Only these kinds. Empty means every kind.
-    pub kinds: Vec<AuditKind>,
-    /// Only events that this identity caused.
-    pub identity: Option<Identity>,
-    /// Keeps the stream open for new events.
-    pub follow: bool,
 }
 
 /// Resumes behind the last event that was read.
 struct AuditCursor(pb::AuditRequest);
 
 impl AuditCursor {
-    fn new(filter: &AuditFilter) -> Self {
+    fn new(query: &AuditQuery) -> Self {
         Self(pb::AuditRequest {
-            since: filter.since.map(|time| time.0),
-            until: filter.until.map(|time| time.0),
-            types: filter.kinds.iter().map(ToString::to_string).collect(),
-            identity: filter.identity.as_ref().map(ToString::to_string).unwrap_or_default(),
-            follow: filter.follow,
+            since: query.since.map(|time| time.0),
+            until: query.until.map(|time| time.0),
+            types: query.types.iter().map(ToString::to_string).collect(),
+            identity: query.identity.as_ref().map(ToString::to_string).unwrap_or_default(),
+            follow: query.follow,
             after: 0,
         })
     }
@@ -152,31 +120,12 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// If no node responds.
+    /// `validation_failed` for a type that the node does not know.
     pub async fn audit_log(
         &self,
         query: &AuditQuery,
     ) -> Result<impl Stream<Item = Result<AuditRecord, Error>> + Send + Unpin + use<>, Error> {
-        let messages = open_resumable(self.clone(), AuditCursor::new(&query.widen())).await?;
-
-        let mut classifier = AuditClassifier::default();
-        let records =
-            messages.map(move |message| classifier.read_message(message?).map_err(Error::answer));
-
-        let types = query.types.clone();
-        Ok(records.try_filter(move |record| future::ready(record.is_selected_by(&types))))
-    }
-
-    /// Streams audit events with only their broad types. Prefer [`Client::audit_log`], which tells
-    /// a restore or a download from a changed setting or a command.
-    ///
-    /// # Errors
-    /// If no node responds.
-    pub async fn audit(
-        &self,
-        filter: &AuditFilter,
-    ) -> Result<impl Stream<Item = Result<AuditEvent, Error>> + Send + Unpin + use<>, Error> {
-        let messages = open_resumable(self.clone(), AuditCursor::new(filter)).await?;
+        let messages = open_resumable(self.clone(), AuditCursor::new(query)).await?;
         Ok(messages.map(|message| message?.try_into().map_err(Error::answer)))
     }
 }

@@ -36,11 +36,11 @@ const SSH_FALLBACK_DELAY: Duration = Duration::from_secs(1);
 /// | scale, restart, roll back or delete a deployment | [`deployment_named`](Self::deployment_named) |
 /// | wait for a deployment or node | [`wait_for`](Self::wait_for), [`wait_for_node`](Self::wait_for_node) |
 /// | read and follow the status | [`status`](Self::status), [`status_views`](Self::status_views) |
-/// | read logs and events | [`logs`](Self::logs), [`events`](Self::events), [`audit`](Self::audit) |
+/// | read logs and events | [`logs`](Self::logs), [`events`](Self::events), [`audit_log`](Self::audit_log) |
 /// | find the addresses of services | [`ports`](Self::ports), [`route`](Self::route), and `routes` in the status of a deployment |
 /// | work inside containers | [`exec`](Self::exec), [`copy_in`](Self::copy_in), [`copy_out`](Self::copy_out), [`forward`](Self::forward) |
 /// | manage nodes | [`nodes`](Self::nodes), [`set_availability`](Self::set_availability), [`remove_node`](Self::remove_node) |
-/// | list, move, back up or remove volumes | [`volumes`](Self::volumes), [`volume`](Self::volume) |
+/// | list, move, back up or remove volumes | [`volume_details`](Self::volume_details), [`volume`](Self::volume) |
 /// | send images without a registry | [`push_image`](Self::push_image) |
 /// | manage secrets, configs and tokens | [`set_file`](Self::set_file), [`issue_token`](Self::issue_token) |
 #[derive(Clone)]

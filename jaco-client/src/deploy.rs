@@ -42,13 +42,34 @@ pub struct Apply {
     pub dry_run: bool,
     /// Shows secret values in the differences.
     pub show_secrets: bool,
+    /// The hazards that the caller accepts.
+    pub allow: Vec<Hazard>,
+}
+
+/// The replica counts for [`Client::scale_with_warnings`], which also takes a plain map.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Scale {
+    replicas: BTreeMap<ServiceName, u32>,
+    allowed: Vec<Hazard>,
+}
+
+impl Scale {
+    /// Sets the hazards that the caller accepts.
+    #[must_use]
+    pub fn with_allowed(self, hazards: impl IntoIterator<Item = Hazard>) -> Self {
+        Self { allowed: hazards.into_iter().collect(), ..self }
+    }
+}
+
+impl From<&BTreeMap<ServiceName, u32>> for Scale {
+    fn from(replicas: &BTreeMap<ServiceName, u32>) -> Self {
+        Self { replicas: replicas.clone(), allowed: Vec::new() }
+    }
 }
 
 /// The facts beside its documents from which the cluster decides whether an apply may harm data.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ApplyContext {
-    /// The hazards that the caller accepts.
-    pub(crate) allowed: Vec<Hazard>,
     /// The project's name in Docker Compose; empty if it is unknown.
     pub(crate) compose_project: String,
     /// True if the deployment's name comes only from a directory.
@@ -177,7 +198,7 @@ pub(crate) fn encode_apply(apply: Apply, context: ApplyContext) -> pb::ApplyRequ
         dry_run: apply.dry_run,
         show_secrets: apply.show_secrets,
         request_id: request_id(),
-        allow: context.allowed.iter().map(ToString::to_string).collect(),
+        allow: apply.allow.iter().map(ToString::to_string).collect(),
         compose_project: context.compose_project,
         named_after_directory: context.is_named_after_directory,
         announce_fetches: false,
@@ -217,18 +238,9 @@ impl Client {
     ///
     /// # Errors
     /// The diagnostics of the error list every problem of the manifest. `confirmation_required` if the apply would harm
-    /// data: see [`Error::hazards`].
+    /// data in a way that [`Apply::allow`] does not accept: see [`Error::hazards`].
     pub async fn apply(&self, apply: Apply) -> Result<Applied, Error> {
-        self.apply_allowing(apply, &[]).await
-    }
-
-    /// Applies a manifest like [`Self::apply`], even if it harms data in the specified ways.
-    ///
-    /// # Errors
-    /// As [`Self::apply`]; `confirmation_required` for every other hazard.
-    pub async fn apply_allowing(&self, apply: Apply, hazards: &[Hazard]) -> Result<Applied, Error> {
-        let context = ApplyContext { allowed: hazards.to_vec(), ..ApplyContext::default() };
-        self.send_apply(apply, context).await
+        self.send_apply(apply, ApplyContext::default()).await
     }
 
     pub(crate) async fn send_apply(
@@ -342,30 +354,18 @@ impl Client {
     }
 
     /// Scales like [`Self::scale`], and also returns the cluster's warnings, for example that several replicas will write
-    /// to one volume.
+    /// to one volume. [`Scale::with_allowed`] accepts hazards.
     ///
     /// # Errors
     /// As [`Self::scale`].
     pub async fn scale_with_warnings(
         &self,
         deployment: &DeploymentName,
-        replicas: &BTreeMap<ServiceName, u32>,
+        scale: impl Into<Scale>,
     ) -> Result<(Changed, Vec<Diagnostic>), Error> {
-        self.scale_allowing(deployment, replicas, &[]).await
-    }
-
-    /// Scales like [`Self::scale_with_warnings`], in spite of the hazards in `allow`.
-    ///
-    /// # Errors
-    /// As [`Self::scale`].
-    pub async fn scale_allowing(
-        &self,
-        deployment: &DeploymentName,
-        replicas: &BTreeMap<ServiceName, u32>,
-        allow: &[Hazard],
-    ) -> Result<(Changed, Vec<Diagnostic>), Error> {
+        let Scale { replicas, allowed } = scale.into();
         let request = pb::ScaleRequest {
-            allow: allow.iter().map(ToString::to_string).collect(),
+            allow: allowed.iter().map(ToString::to_string).collect(),
             deployment: deployment.to_string(),
             replicas: replicas.iter().map(|(s, n)| (s.to_string(), *n)).collect(),
             request_id: request_id(),

@@ -46,7 +46,7 @@ pub(crate) fn hint(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::ClusterRestored => {
             "call `Client::join` on this node; its containers keep running"
         }
-        ErrorCode::VolumeNotFound => "`Client::volumes` lists the volumes",
+        ErrorCode::VolumeNotFound => "`Client::volume_details` lists the volumes",
         ErrorCode::ConfirmationRequired => {
             "`Error::hazards` lists the hazards; `Manifest::allow` accepts one"
         }

@@ -59,7 +59,7 @@ mod volumes;
 mod wait;
 mod watch;
 
-pub use audit::{AuditFilter, AuditQuery};
+pub use audit::AuditQuery;
 pub use backups::BackupOptions;
 pub use backups::schedule::{BackupScheduleStatus, ScheduledBackup};
 pub use builder::{Builder, DEFAULT_SOCKET, Notice};
@@ -67,7 +67,7 @@ pub use certificates::{CertChanged, ImportCert};
 pub use client::Client;
 pub use cluster::{Initialized, Joined};
 pub use committed::Committed;
-pub use deploy::{Applied, Apply, Changed, Deleted, Fetched, RevisionSummary, RolledBack};
+pub use deploy::{Applied, Apply, Changed, Deleted, Fetched, RevisionSummary, RolledBack, Scale};
 pub use deployment::DeploymentHandle;
 pub use error::{Error, InvalidEndpoint, describe_missed_goal};
 pub use exec::{Deaf, Exec, ExecEvent, ExecInput, ExecOutput, ReplicaPlace, ReplicaTarget};
@@ -92,6 +92,7 @@ pub use manifest::{
 };
 pub use monitoring::UsageQuery;
 pub use node::{JoinToken, NodeDetail, NodeLoad, NodeSummary, TaskState};
+pub use ports::BoundPort;
 pub use problems::{ProblemQuery, ProblemReport};
 pub use protection::ProtectOptions;
 pub use repos::{ConfiguredRepo, RepoOptions, SyncOptions};

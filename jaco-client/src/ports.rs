@@ -6,36 +6,46 @@ use jaco_model::{model::PortSummary, pb};
 
 use crate::{Client, Error, retry::Idempotent, volumes::resources};
 
+/// A port that the nodes open on one address only.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BoundPort {
+    /// The address on which the port is open.
+    pub address: IpAddr,
+    /// The port and its service.
+    pub port: PortSummary,
+}
+
+fn decode_bound_port(message: pb::BoundPortSummary) -> Result<BoundPort, Error> {
+    let port = message.port.ok_or_else(|| Error::answer("an address has no port"))?;
+    Ok(BoundPort {
+        address: message.address.parse().map_err(Error::answer)?,
+        port: port.try_into().map_err(Error::answer)?,
+    })
+}
+
 /// # Published ports
 impl Client {
-    /// Lists every port that the nodes open for services, sorted by port.
+    /// Lists the ports that every node opens on all its addresses, sorted by port.
     ///
     /// # Errors
-    /// `version_mismatch` when the node does not support the call.
+    /// When no node responds.
     pub async fn ports(&self) -> Result<Vec<PortSummary>, Error> {
-        let all = self.ports_with_addresses().await?.into_iter();
-        Ok(all.filter(|(_, address)| address.is_none()).map(|(port, _)| port).collect())
+        let ports = self.list_ports().await?.ports;
+        ports.into_iter().map(|port| port.try_into().map_err(Error::answer)).collect()
     }
 
-    /// Also lists the ports that are open on one address only, with that address.
+    /// Lists the ports that are open on one address only, such as `127.0.0.1`.
     ///
     /// # Errors
-    /// As for [`ports`](Self::ports).
-    pub async fn ports_with_addresses(&self) -> Result<Vec<(PortSummary, Option<IpAddr>)>, Error> {
-        let request = pb::ListPortsRequest {};
-        let response = self
-            .call(Idempotent::Yes, &request, |c, r| async move { resources(c).ports(r).await })
-            .await?;
+    /// When no node responds.
+    pub async fn bound_ports(&self) -> Result<Vec<BoundPort>, Error> {
+        self.list_ports().await?.bound.into_iter().map(decode_bound_port).collect()
+    }
 
-        let mut ports = Vec::new();
-        for port in response.ports {
-            ports.push((port.try_into().map_err(Error::answer)?, None));
-        }
-        for bound in response.bound {
-            let port = bound.port.ok_or_else(|| Error::answer("an address has no port"))?;
-            let address: IpAddr = bound.address.parse().map_err(Error::answer)?;
-            ports.push((port.try_into().map_err(Error::answer)?, Some(address)));
-        }
-        Ok(ports)
+    async fn list_ports(&self) -> Result<pb::ListPortsResponse, Error> {
+        let request = pb::ListPortsRequest {};
+        self.call(Idempotent::Yes, &request, |c, r| async move { resources(c).ports(r).await })
+            .await
     }
 }

@@ -91,27 +91,13 @@ impl Client {
     /// Sends an image of a local engine to the cluster, without the layers that the node has. Two nodes store it, or the
     /// only one. After an interruption, the call continues, and so does a later call for the same image.
     ///
-    /// `open` opens the archive in which the engine has saved the image, as `docker save` does. It is called once or twice
-    /// for each attempt. `progress` learns the number of bytes that were sent.
+    /// `export` gets the layers that the node lacks, and may block. If it returns `None`, `open` opens the archive in which
+    /// the engine has saved the image, as `docker save` does. That happens once or twice for each attempt. `progress` gets the
+    /// number of bytes that were sent.
     ///
     /// # Errors
     /// `permission_denied`, `disk_full`, `validation_failed` when no node can run the image; [`Error::Archive`].
     pub async fn push_image<R: Read + 'static>(
-        &self,
-        name: &ImageName,
-        image: &StoredImage,
-        open: impl Fn() -> io::Result<R> + Send + Sync + 'static,
-        progress: impl Fn(u64) + Send + Sync + 'static,
-    ) -> Result<PushedImage, Error> {
-        self.push_image_layers(name, image, |_| None, open, progress).await
-    }
-
-    /// Works like [`push_image`](Self::push_image), but reads only what has changed. `export` gets the layers that the node
-    /// lacks, and may block. The archive is opened only if it returns `None`.
-    ///
-    /// # Errors
-    /// The same as for `push_image`.
-    pub async fn push_image_layers<R: Read + 'static>(
         &self,
         name: &ImageName,
         image: &StoredImage,

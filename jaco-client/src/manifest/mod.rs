@@ -227,7 +227,6 @@ impl Manifest {
     fn apply_context(&self) -> ApplyContext {
         let project = self.compose_project();
         ApplyContext {
-            allowed: self.allowed.clone(),
             safety_point: self.safety_point,
             compose_project: self.migrated_project.clone().unwrap_or(project.name),
             is_named_after_directory: project.is_named_after_directory && !self.has_jaco_file,

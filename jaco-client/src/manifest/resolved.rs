@@ -78,8 +78,8 @@ impl ResolvedManifest {
     /// Accepts a hazard, like [`Manifest::allow`]. To ask a person first, deploy a clone, and allow the
     /// [hazards of its error](Error::hazards) if the person agrees.
     pub fn allow(&mut self, hazard: Hazard) {
-        if !self.context.allowed.contains(&hazard) {
-            self.context.allowed.push(hazard);
+        if !self.request.allow.contains(&hazard) {
+            self.request.allow.push(hazard);
         }
     }
 
@@ -318,6 +318,7 @@ impl Client {
                 compose: resolved.compose,
                 jaco_name: manifest.jaco.name.clone(),
                 compose_name: manifest.compose.name.clone(),
+                allow: manifest.allowed.clone(),
                 ..Apply::default()
             },
             context: manifest.apply_context(),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures::{StreamExt as _, stream, stream::BoxStream};
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{DeploymentName, Timestamp},
+    model::{AuditClassifier, AuditType, DeploymentName, Timestamp},
     pb::*,
 };
 use tokio_stream::wrappers::WatchStream;
@@ -405,11 +405,13 @@ impl audit_server::Audit for FakeCluster {
         let follow = q.follow;
         let fresh = move |t: &Tables, read: &AuditEvent| {
             let after = q.after.max(read.sequence);
-            let selected = t.audit.iter().filter(|e| {
-                e.sequence > after
-                    && (q.types.is_empty() || q.types.iter().any(|k| k == e.kind.as_str()))
-            });
-            selected.cloned().map(Into::into).collect()
+            let types =
+                Vec::from_iter(q.types.iter().filter_map(|name| name.parse::<AuditType>().ok()));
+            let mut classifier = AuditClassifier::default();
+            let records = t.audit.iter().map(|event| classifier.read(event));
+            let selected =
+                records.filter(|record| record.sequence > after && record.is_selected_by(&types));
+            selected.map(Into::into).collect()
         };
         Ok(self.stream_items(follow, fresh))
     }

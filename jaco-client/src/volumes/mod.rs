@@ -15,7 +15,7 @@ mod transfers;
 mod trash;
 
 use jaco_model::{
-    model::{NodeName, VolumeCopy, VolumeDetails, VolumeSummary},
+    model::{NodeName, VolumeCopy, VolumeDetails},
     pb::{self, resources_client::ResourcesClient},
 };
 use tonic::transport::Channel;
@@ -53,14 +53,6 @@ where
 ///
 /// [`volume`](Self::volume) returns a handle with the calls for one volume.
 impl Client {
-    /// Lists every volume, also those of deleted deployments, sorted by name.
-    ///
-    /// # Errors
-    /// `version_mismatch` when the node does not support the call.
-    pub async fn volumes(&self) -> Result<Vec<VolumeSummary>, Error> {
-        decode_all(self.list_volumes(false).await?)
-    }
-
     /// Lists every volume on every node with the name that people know, its kind, state and users.
     /// With `measure`, the nodes are asked for the sizes and whether the volumes still exist, which
     /// takes longer. Nodes before 0.1.2 report no sizes, and only the users in the volume's own

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures::TryStreamExt as _;
 use jaco_client::{
-    Apply, AuditFilter, Client, Error, EventQuery, Goal, IssueToken, LogQuery, Notice,
+    Apply, AuditQuery, Client, Error, EventQuery, Goal, IssueToken, LogQuery, Notice,
     RemoveVolumeOptions, StatusQuery, Wait, WaitResult, testing::FakeCluster,
 };
 use jaco_model::{
@@ -100,7 +100,7 @@ async fn the_socket_carries_every_service() {
     assert!(events.try_collect::<Vec<_>>().await.unwrap().is_empty());
     let logs = client.logs(&LogQuery::default()).await.unwrap();
     assert!(logs.try_collect::<Vec<_>>().await.unwrap().is_empty());
-    let audit = client.audit(&AuditFilter::default()).await.unwrap();
+    let audit = client.audit_log(&AuditQuery::default()).await.unwrap();
     assert!(audit.try_collect::<Vec<_>>().await.unwrap().is_empty());
     // The socket needs no token.
     assert!(fake.read(|t| t.authorizations.iter().all(Option::is_none)));
@@ -452,5 +452,5 @@ async fn the_id_that_is_shown_for_a_volume_of_an_old_daemon_removes_it() {
     let id = client.volume_details(true).await.unwrap().remove(0).id;
     assert_eq!(id, "shop/data");
     client.volume(id.as_str()).remove(&RemoveVolumeOptions::new()).await.unwrap();
-    assert!(client.volumes().await.unwrap().is_empty());
+    assert!(client.volume_details(false).await.unwrap().is_empty());
 }

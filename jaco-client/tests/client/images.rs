@@ -49,7 +49,7 @@ impl SavedImage {
             opened.fetch_add(1, Ordering::Relaxed);
             Ok(Cursor::new(archive.clone()))
         };
-        fake.client().push_image(&name, &self.image, open, |_| ()).await
+        fake.client().push_image(&name, &self.image, |_| None, open, |_| ()).await
     }
 }
 

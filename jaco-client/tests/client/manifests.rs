@@ -183,7 +183,7 @@ async fn a_hazard_is_reported_by_a_diff_and_refused_until_it_is_allowed() {
 
     let apply = jaco_client::Apply { jaco: "deployment: shop".into(), ..Default::default() };
     assert_eq!(client.apply(apply.clone()).await.unwrap_err().hazards(), hazards);
-    client.apply_allowing(apply, &hazards).await.unwrap();
+    client.apply(jaco_client::Apply { allow: hazards.into(), ..apply }).await.unwrap();
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use std::{
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use jaco_client::{
-    AuditFilter, Client, Error, ErrorCode, EventQuery, ExecEvent, LogQuery, Notice, ReplicaTarget,
+    AuditQuery, Client, Error, ErrorCode, EventQuery, ExecEvent, LogQuery, Notice, ReplicaTarget,
     StatusQuery,
     testing::{FakeCluster, pb},
 };
@@ -169,8 +169,8 @@ async fn events_go_on_where_they_were_on_the_next_server_too() {
 #[tokio::test]
 async fn audit_events_go_on_where_they_were() {
     let two = TwoServers::new().await;
-    let filter = AuditFilter { follow: true, ..AuditFilter::default() };
-    let events = two.client.audit(&filter).await.unwrap();
+    let filter = AuditQuery::default().with_follow(true);
+    let events = two.client.audit_log(&filter).await.unwrap();
     let add_item = |fake: &FakeCluster, n| fake.edit(|t| t.audit.push(audit_event(n)));
     let read = two.read(events, add_item, 7).await;
     assert_eq!(read.iter().map(|e| e.sequence).collect::<Vec<_>>(), [1, 2, 3, 4, 5, 6, 7]);

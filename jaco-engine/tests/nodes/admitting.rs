@@ -1,9 +1,9 @@
 //! Tests which manifests are accepted from which callers, and the audit events about them.
 
 use futures::TryStreamExt as _;
-use jaco_client::{Apply, AuditFilter, IssueToken};
+use jaco_client::{Apply, AuditQuery, IssueToken};
 use jaco_manifest::{Source, check};
-use jaco_model::model::{AuditKind, Role};
+use jaco_model::model::{AuditType, Role};
 
 use super::{deploying::stack, remote::RemoteTestNode, *};
 
@@ -49,8 +49,8 @@ fn dry_run_and_apply(apply: impl Fn() -> Apply) -> [Apply; 2] {
 
 /// Returns the identity and the reasons of every audited admission.
 pub(super) async fn admissions(client: &Client) -> Vec<(String, String)> {
-    let kinds = vec![AuditKind::PrivilegedWorkloadAdmitted];
-    let events = client.audit(&AuditFilter { kinds, ..AuditFilter::default() }).await.unwrap();
+    let types = [AuditType::PrivilegedWorkloadAdmitted];
+    let events = client.audit_log(&AuditQuery::default().with_types(types)).await.unwrap();
     let events: Vec<_> = events.try_collect().await.unwrap();
     events
         .into_iter()

@@ -45,7 +45,7 @@ async fn try_push(client: &Client, laptop: &FakeRuntime, name: &str) -> Result<P
     let archive: Vec<Bytes> = laptop.save_image(&image).await.unwrap().try_collect().await.unwrap();
     let archive = archive.concat();
     let open = move || Ok(Cursor::new(archive.clone()));
-    client.push_image(&name.parse().unwrap(), &found, open, |_| ()).await
+    client.push_image(&name.parse().unwrap(), &found, |_| None, open, |_| ()).await
 }
 
 /// Returns a manifest for one replica on a node, whose image must not come from a registry.

@@ -48,7 +48,7 @@ async fn the_local_socket_records_the_callers_user_id() {
     client.cluster_init("admin").await.unwrap();
     let settings = client.set_setting("revision_retention", "7").await.unwrap();
     assert_eq!(settings["revision_retention"], "7");
-    let mut audit = client.audit(&jaco_client::AuditFilter::default()).await.unwrap();
+    let mut audit = client.audit_log(&jaco_client::AuditQuery::default()).await.unwrap();
     use futures::TryStreamExt as _;
     let mut uids = Vec::new();
     while let Some(event) = audit.try_next().await.unwrap() {

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use futures::StreamExt as _;
-use jaco_client::AuditFilter;
+use jaco_client::AuditQuery;
 use jaco_engine::node::Mesh;
-use jaco_model::model::{AuditEvent, AuditKind, MeshKey, MeshKeyRotation, NodeName};
+use jaco_model::model::{AuditRecord, AuditType, MeshKey, MeshKeyRotation, NodeName};
 use jaco_net::{MeshDevice as _, PeerStatus, mesh::KeyFile, testing::FakeMesh};
 
 use super::*;
@@ -39,10 +39,9 @@ impl MeshTestNode {
         self.mesh.peers().await.unwrap().into_keys().collect()
     }
 
-    async fn rotations(&self) -> Vec<AuditEvent> {
-        let query =
-            AuditFilter { kinds: vec![AuditKind::MeshKeyRotated], ..AuditFilter::default() };
-        let events = self.node.client().audit(&query).await.unwrap();
+    async fn rotations(&self) -> Vec<AuditRecord> {
+        let query = AuditQuery::default().with_types([AuditType::MeshKeyRotated]);
+        let events = self.node.client().audit_log(&query).await.unwrap();
         events.map(Result::unwrap).collect().await
     }
 }

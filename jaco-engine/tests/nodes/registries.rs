@@ -12,8 +12,8 @@ use axum::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use futures::TryStreamExt as _;
-use jaco_client::{Apply, AuditFilter, Goal, NewRegistryLogin, StatusQuery, Wait, WaitResult};
-use jaco_model::model::{AuditKind, FileKind, Role};
+use jaco_client::{Apply, AuditQuery, Goal, NewRegistryLogin, StatusQuery, Wait, WaitResult};
+use jaco_model::model::{AuditType, FileKind, Role};
 use jaco_test_machine::reserve_address;
 use tokio::net::TcpListener;
 
@@ -97,8 +97,8 @@ async fn every_node_pulls_with_the_newest_login_at_once() {
     client.log_out_of_registry(&registry).await.unwrap();
     let missing = client.log_out_of_registry(&registry).await;
     assert_eq!(code(missing), ErrorCode::RegistryLoginNotFound);
-    let kinds = vec![AuditKind::RegistryCredentialUpsert, AuditKind::RegistryCredentialRemove];
-    let events = client.audit(&AuditFilter { kinds, ..AuditFilter::default() }).await.unwrap();
+    let types = [AuditType::RegistryCredentialUpsert, AuditType::RegistryCredentialRemove];
+    let events = client.audit_log(&AuditQuery::default().with_types(types)).await.unwrap();
     let events: Vec<_> = events.try_collect().await.unwrap();
     assert_eq!(events.len(), 3);
     assert!(!format!("{events:?}").contains("second"));

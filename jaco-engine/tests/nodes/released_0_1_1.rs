@@ -109,7 +109,8 @@ async fn assert_credentials(client: &Client) {
 }
 
 async fn assert_volumes(client: &Client) {
-    let volumes = client.volumes().await.unwrap();
+    let volumes = client.volume_details(false).await.unwrap();
+    let volumes = Vec::from_iter(volumes.into_iter().map(|volume| volume.summary));
     // `jaco_old_e` was being removed, which the node may have finished by now.
     let volumes = volumes.iter().filter(|volume| volume.name != "jaco_old_e");
     let mut found: Vec<_> = volumes

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, str::FromStr};
 
 use clap::Args;
-use jaco_client::{Client, Goal, Hazard};
+use jaco_client::{Client, Goal, Hazard, Scale};
 use jaco_model::model::{DeploymentName, ServiceName};
 
 use crate::{
@@ -67,7 +67,7 @@ pub(super) async fn scale(
     out: &mut Output,
 ) -> Result<(), Error> {
     let send = |allowed: Vec<Hazard>| async move {
-        client.scale_allowing(deployment, replicas, &allowed).await
+        client.scale_with_warnings(deployment, Scale::from(replicas).with_allowed(allowed)).await
     };
     let (changed, warnings) = allow.send_or_ask(out, send).await?;
     out.data_warnings(&warnings);

@@ -15,8 +15,14 @@ use crate::{
 /// # Errors
 /// Any error of the request.
 pub(crate) async fn run(client: &Client, out: &mut Output) -> Result<(), Error> {
-    let ports = client.ports_with_addresses().await?.into_iter();
-    let ports: Vec<_> = ports.map(|(port, address)| PortRow { port, address }).collect();
+    let mut ports = Vec::new();
+    for port in client.ports().await? {
+        ports.push(PortRow { port, address: None });
+    }
+    for bound in client.bound_ports().await? {
+        ports.push(PortRow { port: bound.port, address: Some(bound.address) });
+    }
+
     out.result(&ports, |out| {
         let mut table = Table::new(&["PORT", "SERVICE", "CONTAINER PORT"]);
         for PortRow { port, address } in &ports {

@@ -2,7 +2,7 @@
 
 use super::{InvalidMessage, parse, required};
 use crate::{
-    model::{self, AuditClassifier, AuditType, Timestamp},
+    model::{self, AuditType, Timestamp},
     pb,
 };
 
@@ -45,33 +45,18 @@ impl From<model::AuditRecord> for pb::AuditEvent {
     }
 }
 
-impl AuditClassifier {
-    /// Reads the next event from a node of any release.
-    ///
-    /// # Errors
-    /// If its actor is missing or invalid.
-    pub fn read_message(
-        &mut self,
-        message: pb::AuditEvent,
-    ) -> Result<model::AuditRecord, InvalidMessage> {
-        let actor = required("actor", message.actor)?.try_into()?;
-        let broad_type = AuditType::from_reported_name(&message.r#type);
-
-        let exact_type = if !message.exact_type.is_empty() {
-            AuditType::from_reported_name(&message.exact_type)
-        } else if let Ok(kind) = message.r#type.parse() {
-            // Nodes before 0.1.3 send only the stored form.
-            self.classify(kind, &actor, &message.payload)
-        } else {
-            broad_type.clone()
-        };
-
-        Ok(model::AuditRecord {
+impl TryFrom<pb::AuditEvent> for model::AuditRecord {
+    type Error = InvalidMessage;
+    fn try_from(message: pb::AuditEvent) -> Result<Self, InvalidMessage> {
+        if message.exact_type.is_empty() {
+            return Err(InvalidMessage::new("exact_type", "is missing"));
+        }
+        Ok(Self {
             sequence: message.sequence,
             at: Timestamp(message.at),
-            broad_type,
-            exact_type,
-            actor,
+            broad_type: AuditType::from_reported_name(&message.r#type),
+            exact_type: AuditType::from_reported_name(&message.exact_type),
+            actor: required("actor", message.actor)?.try_into()?,
             payload: message.payload,
         })
     }
@@ -82,25 +67,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_of_earlier_and_later_nodes_are_read_with_their_exact_types() {
-        for (broad_type, exact_type, expected) in [
-            ("exec", "", "volume_download"),
-            ("exec", "volume_download", "volume_download"),
-            ("exec", "volume_shrink", "volume_shrink"),
-            ("volume_shrink", "", "volume_shrink"),
+    fn events_of_later_nodes_are_read_with_their_exact_types() {
+        for (broad_type, exact_type) in [
+            ("exec", "volume_download"),
+            ("exec", "volume_shrink"),
+            ("volume_shrink", "volume_shrink"),
         ] {
             let message = pb::AuditEvent {
                 r#type: broad_type.to_owned(),
                 exact_type: exact_type.to_owned(),
                 actor: Some(model::Actor::system(None).into()),
-                payload: [("action".to_owned(), "download_volume".to_owned())].into(),
                 ..Default::default()
             };
 
-            let record = AuditClassifier::default().read_message(message).unwrap();
+            let record = model::AuditRecord::try_from(message).unwrap();
 
             assert_eq!(record.broad_type.as_str(), broad_type);
-            assert_eq!(record.exact_type.as_str(), expected);
+            assert_eq!(record.exact_type.as_str(), exact_type);
         }
     }
 }

@@ -156,7 +156,11 @@ impl NodeRepos {
             let image = &built[&inputs];
             let name = name_image(&stack.deployment, service, &image.id).map_err(fail)?;
             let open = || Err::<io::Empty, _>(io::Error::other("the built image has been removed"));
-            client.push_image(&name, image, open, |_| ()).boxed().await.map_err(to_api_error)?;
+            client
+                .push_image(&name, image, |_| None, open, |_| ())
+                .boxed()
+                .await
+                .map_err(to_api_error)?;
             log(&format!("Stored {name}"));
             images.insert(service.clone(), name.to_string());
         }

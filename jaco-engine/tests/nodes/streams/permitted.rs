@@ -1,10 +1,10 @@
 //! Tests permissions for containers on one whole node, over TLS with tokens.
 
 use futures::TryStreamExt as _;
-use jaco_client::{AuditFilter, Goal, IssueToken, LogQuery, StatusQuery, Trust};
+use jaco_client::{AuditQuery, Goal, IssueToken, LogQuery, StatusQuery, Trust};
 use jaco_model::{
     error::ErrorCode,
-    model::{AuditKind, ExecCommand, Role},
+    model::{AuditType, ExecCommand, Role},
 };
 
 use super::{
@@ -59,8 +59,8 @@ async fn containers_are_for_deployers_of_their_deployment_and_every_use_is_noted
     let deployer = with("ci", Role::Deployer, &["sh*"]).await;
     let exec = deployer.exec(&target("shop.web.1"), &command).await.unwrap();
     assert_eq!(collect_output(exec.output).await.0, "hi\n");
-    let filter = AuditFilter { kinds: vec![AuditKind::Exec], ..AuditFilter::default() };
-    let noted: Vec<_> = local.audit(&filter).await.unwrap().try_collect().await.unwrap();
+    let filter = AuditQuery::default().with_types([AuditType::Exec]);
+    let noted: Vec<_> = local.audit_log(&filter).await.unwrap().try_collect().await.unwrap();
     let [event] = noted.as_slice() else { panic!("{noted:?}") };
     assert_eq!((event.actor.identity.as_str(), event.payload["program"].as_str()), ("ci", "echo"));
     node.shutdown().await.unwrap();

@@ -72,15 +72,9 @@ async fn a_loopback_port_stays_with_its_first_deployment() {
     let bound =
         |deployment| manifest(deployment, "ports: ['127.0.42.1:18080:80', '127.0.42.1:22:22']", "");
     let owners = async || {
-        Vec::from_iter(
-            teams
-                .root
-                .ports_with_addresses()
-                .await
-                .unwrap()
-                .into_iter()
-                .map(|(port, _)| port.deployment),
-        )
+        assert_eq!(teams.root.ports().await.unwrap(), []);
+        let ports = teams.root.bound_ports().await.unwrap();
+        Vec::from_iter(ports.into_iter().map(|bound| bound.port.deployment))
     };
     deploy(&teams.a, manifest("a-app", "", "")).await;
     assert_warns(&deploy(&teams.b, bound("b-app")).await, "22/tcp is not published");

@@ -2,7 +2,7 @@
 
 use futures::{Stream, StreamExt as _};
 use jaco_backup::RecoveryKey;
-use jaco_client::{AuditFilter, LogQuery, ReplicaTarget, StatusQuery};
+use jaco_client::{AuditQuery, LogQuery, ReplicaTarget, StatusQuery};
 use jaco_model::model::{Availability, ExecCommand};
 
 use super::*;
@@ -30,8 +30,7 @@ async fn end_streams(
         client.exec(&ReplicaTarget::Replica("b-app.web.1".parse().unwrap()), &shell).await.unwrap();
     let query = LogQuery { deployment: Some(name("b-app")), follow: true, ..LogQuery::default() };
     let logs = client.logs(&query).await.unwrap();
-    let audit =
-        client.audit(&AuditFilter { follow: true, ..AuditFilter::default() }).await.unwrap();
+    let audit = client.audit_log(&AuditQuery::default().with_follow(true)).await.unwrap();
     let watch = client.watch(&StatusQuery::default()).await.unwrap();
     end().await;
     let ends = async {

@@ -1,7 +1,7 @@
 //! The audit log says who restored or downloaded a volume.
 
 use futures::TryStreamExt as _;
-use jaco_client::{AuditFilter, AuditQuery};
+use jaco_client::AuditQuery;
 use jaco_model::model::{AuditKind, AuditRecord, AuditType};
 
 use super::{copies::export, moves::NODES, *};
@@ -37,10 +37,6 @@ async fn only_its_own_team_learns_who_restored_or_downloaded_a_volume() {
         assert_eq!(first.payload["volume"], "shop/data");
         assert_eq!(first.payload["action"], action);
         assert!(read_log(&owner, kind.into()).await.contains(first));
-
-        let filter = AuditFilter { kinds: vec![kind], ..AuditFilter::default() };
-        let events: Vec<_> = owner.audit(&filter).await.unwrap().try_collect().await.unwrap();
-        assert!(events.iter().any(|event| event.sequence == first.sequence), "{events:?}");
     }
 
     for audit_type in AuditType::ALL {

@@ -157,7 +157,7 @@ async fn the_volume_of_compose_is_taken_over_once_its_containers_are_down() {
     assert!(kept.origin == VolumeOrigin::Adopted && site.has_volume(1, "my_shop_data"));
     site.laptop.volume("my-shop/data").remove(&RemoveVolumeOptions::new()).await.unwrap();
     eventually(&site.local(), "the removal", |c| async move {
-        c.volumes().await.ok()?.is_empty().then_some(())
+        c.volume_details(false).await.ok()?.is_empty().then_some(())
     })
     .await;
     assert!(!site.has_volume(1, "my_shop_data"));

@@ -16,7 +16,7 @@ async fn a_service_goes_to_the_node_that_has_its_volume() {
     }
     let nowhere = Project::new("four", &database("external: true")).refusal(&site.laptop).await;
     assert_eq!(nowhere.code, ErrorCode::VolumeNotFound);
-    assert_eq!(site.laptop.volumes().await.unwrap().len(), 3);
+    assert_eq!(site.laptop.volume_details(false).await.unwrap().len(), 3);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -161,7 +161,7 @@ async fn a_node_that_joins_reports_the_volumes_that_the_state_lacks() {
         (!c.cluster_status().await.ok()?.initialized).then_some(())
     })
     .await;
-    assert_eq!(site.laptop.volumes().await.unwrap(), []);
+    assert_eq!(site.laptop.volume_details(false).await.unwrap(), []);
 
     let issued = site.local().issue_join_token(None).await.unwrap();
     left.join(&issued.peer, &issued.token).await.unwrap();

@@ -149,7 +149,7 @@ async fn a_sent_file_follows_the_client_until_a_container_writes_to_it() {
         project.write("acme.json", version).deploy(&site.laptop).await;
         assert_eq!(content(), version);
     }
-    assert_eq!(site.laptop.volumes().await.unwrap(), []);
+    assert_eq!(site.laptop.volume_details(false).await.unwrap(), []);
     fs::write(site.files("shop/web", "/acme.json"), "certificates").unwrap();
     site.local().deployment_named("shop").restart().await.unwrap().wait().await.unwrap();
     assert_eq!(content(), "certificates");

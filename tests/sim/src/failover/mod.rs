@@ -117,7 +117,7 @@ impl FailoverRun {
         run.note(format_args!("restart: {restart}, data: {data}"));
         run.wait_until(|own| own.site.is_whole()).await;
         let files = Apply { jaco, compose, ..Apply::default() };
-        run.site.client().apply_allowing(files, &[]).await.expect("the cluster is whole");
+        run.site.client().apply(files).await.expect("the cluster is whole");
         run
     }
 

@@ -307,7 +307,7 @@ impl ReportsRun {
     }
 
     async fn apply(&self, release: Release) -> Result<(), Error> {
-        self.client().apply_allowing(self.project.write(release), &[]).await.map(drop)
+        self.client().apply(self.project.write(release)).await.map(drop)
     }
 
     /// Lets time pass, and judges the reports meanwhile.

@@ -72,8 +72,7 @@ pub(crate) async fn send(
         shown.set_message("sending");
         exported
     };
-    let pushed =
-        client.push_image_layers(name, image, export, open, move |bytes| bar.inc(bytes)).await?;
+    let pushed = client.push_image(name, image, export, open, move |bytes| bar.inc(bytes)).await?;
     drop(progress);
     if let [only] = &pushed.nodes[..]
         && client.nodes().await.is_ok_and(|nodes| nodes.len() > 1)

@@ -87,7 +87,6 @@ async fn audit_and_events() {
     insta::assert_snapshot!("events", jaco(&fake, &["events", "shop"]).await);
 }
 
-/// The fake cluster responds like a node of 0.1.2, which knows only the broad types.
 #[tokio::test]
 async fn a_restore_is_found_by_its_exact_and_by_its_broad_type() {
     let fake = shop();

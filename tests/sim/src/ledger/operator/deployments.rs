@@ -75,7 +75,8 @@ impl Operator {
             && !list_confirmed(error).is_empty()
         {
             self.note(format_args!("  confirmed: {error}"));
-            result = client.apply_allowing(project.to_apply(), &list_confirmed(error)).await;
+            let allow = list_confirmed(error);
+            result = client.apply(jaco_client::Apply { allow, ..project.to_apply() }).await;
         }
         if self.accept(result).is_none() {
             return Ok(Attempt::Made);

@@ -30,8 +30,8 @@ impl Operator {
             }
         }
         let allows_sharing = layout.allows_sharing || self.ignores_hazards;
-        let allowed = if allows_sharing { &[Hazard::VolumeShared][..] } else { &[] };
-        let applied = client.apply_allowing(apply, allowed).await?;
+        let allow = if allows_sharing { vec![Hazard::VolumeShared] } else { Vec::new() };
+        let applied = client.apply(jaco_client::Apply { allow, ..apply }).await?;
         let is_blind = applied.warnings.iter().any(|w| w.message.contains("not answer"));
         Ok(if is_blind { Answer::DoneWithoutAllNodes } else { Answer::Done(None) })
     }

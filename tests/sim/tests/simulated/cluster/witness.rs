@@ -31,7 +31,7 @@ async fn a_witness_keeps_the_quorum_but_neither_leads_nor_runs_anything() {
                        agent: {image: agent, deploy: {mode: global}}}";
         let files =
             Apply { jaco: "deployment: shop".into(), compose: compose.into(), ..Apply::default() };
-        cluster.client(0).apply_allowing(files, &[]).await.unwrap();
+        cluster.client(0).apply(files).await.unwrap();
 
         for lost in [0, 1] {
             cluster.crash(lost).await;

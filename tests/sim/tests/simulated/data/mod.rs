@@ -167,8 +167,9 @@ impl Shop {
         allow: &[Hazard],
     ) -> Result<Applied, Error> {
         let jaco = json!({"deployment": deployment, "volumes": volumes}).to_string();
-        let files = Apply { jaco, compose: compose.to_string(), ..Apply::default() };
-        self.client().apply_allowing(files, allow).await
+        let files =
+            Apply { jaco, compose: compose.to_string(), allow: allow.to_vec(), ..Apply::default() };
+        self.client().apply(files).await
     }
 
     async fn apply(&self, compose: &Value, volumes: &Value) -> Applied {

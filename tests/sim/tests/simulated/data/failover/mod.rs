@@ -40,7 +40,7 @@ impl Shop {
         jaco["deployment"] = json!("shop");
         let files =
             Apply { jaco: jaco.to_string(), compose: compose.to_string(), ..Apply::default() };
-        let applied = self.client().apply_allowing(files, &[]).await.unwrap();
+        let applied = self.client().apply(files).await.unwrap();
         self.settle().await;
         applied
     }
