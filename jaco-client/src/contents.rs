@@ -16,7 +16,7 @@ impl Client {
     /// Returns the digests of the contents that the cluster does not have.
     ///
     /// # Errors
-    /// `permission_denied`, `version_mismatch` when the node does not support contents.
+    /// `permission_denied`.
     pub async fn missing_contents(&self, digests: &[Digest]) -> Result<Vec<Digest>, Error> {
         let digests = digests.iter().map(|digest| digest.0.to_vec()).collect();
         let request = pb::MissingContentsRequest { digests };

@@ -19,7 +19,7 @@ use serde::Serialize;
 use tonic::transport::Channel;
 
 use crate::{
-    Client, Error, Notice, UpdateQuery,
+    Client, Error, Notice,
     call::{MAX_MESSAGE_BYTES, request_id},
     retry::Idempotent,
 };
@@ -249,8 +249,7 @@ impl Client {
         context: ApplyContext,
     ) -> Result<Applied, Error> {
         if context.safety_point == Some(true) {
-            // A node before 0.1.3 would ignore the option, but refuses this call.
-            self.updates(&UpdateQuery::new()).await?;
+            self.refuse_old_cluster("the apply would take no safety point").await?;
         }
 
         let send = |c, r| async move { service(c).apply(r).await };

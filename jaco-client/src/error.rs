@@ -14,7 +14,8 @@ use crate::{Goal, ManifestError, context::ContextError, hint::hint};
 const OLD_NODE_HINT: &str = concat!(
     "upgrade the nodes to version ",
     env!("CARGO_PKG_VERSION"),
-    " or later; `Client::nodes` has their versions"
+    " or later, and those before 0.1.3 to 0.1.3 first; \
+     `Client::nodes` has their versions"
 );
 /// The hint for an answer that this client does not know.
 const OLD_CLIENT_HINT: &str =

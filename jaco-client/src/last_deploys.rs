@@ -46,7 +46,7 @@ impl Client {
     /// Lists the last deploy of each deployment.
     ///
     /// # Errors
-    /// `version_mismatch` before 0.1.3.
+    /// When no node responds.
     pub async fn last_deploys(&self) -> Result<Vec<LastDeploy>, Error> {
         let response = self.call(Idempotent::Yes, &pb::ListDeploysRequest {}, |c, r| async move {
             TroubleshootingClient::new(c).list_deploys(r).await

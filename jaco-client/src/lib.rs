@@ -55,6 +55,7 @@ mod top;
 mod trust;
 mod updates;
 mod upgrades;
+mod versions;
 mod volumes;
 mod wait;
 mod watch;

@@ -12,7 +12,7 @@ impl Client {
     /// Lists every network with its services, shared networks first.
     ///
     /// # Errors
-    /// `version_mismatch` when the node does not support the call.
+    /// When no node responds.
     pub async fn networks(&self) -> Result<Vec<NetworkSummary>, Error> {
         let request = pb::ListNetworksRequest {};
         let answer = self

@@ -1,12 +1,11 @@
 //! Manages the targets of notifications.
 
 use jaco_model::{
-    error::{ApiError, ErrorCode},
     model::{NotificationChannel, NotificationFilter, NotificationTarget},
     pb::{self, notifications_client::NotificationsClient},
 };
 
-use crate::{Client, Error, ProblemQuery, call::request_id, retry::Idempotent};
+use crate::{Client, Error, call::request_id, retry::Idempotent};
 
 fn select(name: &str) -> pb::NotificationTargetRequest {
     pb::NotificationTargetRequest { name: name.to_owned(), request_id: request_id() }
@@ -28,7 +27,7 @@ impl Client {
     ) -> Result<(), Error> {
         let NotificationChannel { kind, url, secret, sender, recipients, filter, .. } = channel;
         if filter != NotificationFilter::default() {
-            self.require_filters().await?;
+            self.refuse_old_cluster("the target would get the problems of all deployments").await?;
         }
 
         let request = pb::AddNotificationTargetRequest {
@@ -45,17 +44,6 @@ impl Client {
         })
         .await?;
         Ok(())
-    }
-
-    /// An older node would ignore a filter, and send one team the problems of all others.
-    async fn require_filters(&self) -> Result<(), Error> {
-        let query = ProblemQuery { skip_remedies: true, ..Default::default() };
-        if self.problem_report(&query).await?.keeps_records {
-            return Ok(());
-        }
-        let message = "filters of notifications need 0.1.3 or later on every node";
-        let error = ApiError::new(ErrorCode::VersionMismatch, message);
-        Err(error.with("hint", "`jaco cluster upgrade` upgrades the nodes").into())
     }
 
     /// Lists the targets.

@@ -32,8 +32,6 @@ pub struct ProblemReport {
     pub current: Vec<ClusterProblem>,
     /// The problems that have ended, the newest first.
     pub ended: Vec<ClusterProblem>,
-    /// False while a node is older than 0.1.3. Until then, ended problems are not recorded.
-    pub keeps_records: bool,
     /// The deployments whose clients get the maintenance page.
     pub in_maintenance: BTreeSet<DeploymentName>,
 }
@@ -43,7 +41,7 @@ impl Client {
     /// Lists the current problems that the caller may see, the most urgent first.
     ///
     /// # Errors
-    /// `version_mismatch` when the node does not support the call.
+    /// When no node responds.
     pub async fn problems(&self) -> Result<Vec<ClusterProblem>, Error> {
         Ok(self.problem_report(&ProblemQuery::default()).await?.current)
     }
@@ -51,7 +49,7 @@ impl Client {
     /// Lists the current problems, and those that have ended.
     ///
     /// # Errors
-    /// `version_mismatch` when the node does not support the call.
+    /// When no node responds.
     pub async fn problem_report(&self, query: &ProblemQuery) -> Result<ProblemReport, Error> {
         let request = pb::ProblemsRequest {
             ended_since: query.ended_since.map(|since| since.0),
@@ -66,7 +64,6 @@ impl Client {
             in_maintenance: in_maintenance.collect::<Result<_, _>>()?,
             current: response.problems.into_iter().map(Into::into).collect(),
             ended: response.ended.into_iter().map(Into::into).collect(),
-            keeps_records: response.keeps_records,
         })
     }
 
@@ -74,7 +71,7 @@ impl Client {
     /// Returns its warnings, which include the hazards that it would have to accept.
     ///
     /// # Errors
-    /// The error that the action would get; `version_mismatch` from a node before 0.1.3.
+    /// The error that the action would get.
     pub async fn dry_run(&self, action: &OperatorAction) -> Result<Vec<Diagnostic>, Error> {
         let request = pb::DryRunRequest { action: Some(action.clone().into()) };
         let response = self.call(Idempotent::Yes, &request, |c, r| async move {

@@ -51,7 +51,7 @@ impl Client {
     /// Returns what would be lost if a node died now, and if all did.
     ///
     /// # Errors
-    /// `version_mismatch` before 0.1.3.
+    /// When no node responds.
     pub async fn exposure(&self) -> Result<Exposure, Error> {
         let response = self
             .call(Idempotent::Yes, &pb::AssessRequest {}, |c, r| async move {

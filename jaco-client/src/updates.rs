@@ -147,7 +147,7 @@ impl Client {
     /// Lists the images and the safety points of deployments, like `jaco outdated`.
     ///
     /// # Errors
-    /// `deployment_not_found`, or `version_mismatch` before 0.1.3. A registry's error is the state
+    /// `deployment_not_found`. A registry's error is the state
     /// of its images.
     pub async fn updates(&self, query: &UpdateQuery) -> Result<Vec<DeploymentUpdates>, Error> {
         let send = |c, r| async move { service(c).list(r).await };

@@ -141,8 +141,7 @@ impl Client {
         self.read_status(request_of(query)).await
     }
 
-    /// Returns the latest committed status, once the nodes have reported which ports they cannot open. An older node
-    /// answers at once.
+    /// Returns the latest committed status, once the nodes have reported which ports they cannot open.
     pub(crate) async fn status_with_ports(&self, query: &StatusQuery) -> Result<StatusView, Error> {
         let request =
             pb::StatusRequest { consistent: true, ports_reported: true, ..request_of(query) };

@@ -4,7 +4,7 @@ use std::{net::SocketAddr, sync::Arc, time::SystemTime};
 
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
-use jaco_client::{Error, ErrorCode, model::Timestamp};
+use jaco_client::{Error, ErrorCode, ProblemReport, model::Timestamp};
 use jiff::tz::TimeZone;
 
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
     pages, responses,
     sessions::{BrowserSession, COOKIE_PREFIX, is_same_secret},
     terminal,
-    visit::{Fields, Visit, if_supported, refuse},
+    visit::{Fields, Visit, refuse},
 };
 
 /// A request for `/<session path>/<page>?<query>`.
@@ -127,7 +127,7 @@ impl Dashboard {
         let mut visit = Visit {
             client: session.client.clone(),
             who: None,
-            problems: None,
+            problems: ProblemReport::default(),
             page: request.page.to_owned(),
             fields,
             form_key: session.form_key.clone(),
@@ -178,7 +178,7 @@ impl Dashboard {
         request: &Request<Vec<u8>>,
     ) -> Result<Response<String>, Error> {
         // Asking every time ends the session as soon as its token is revoked.
-        visit.who = if_supported(visit.client.identify().await)?;
+        visit.who = Some(visit.client.identify().await?);
 
         let identity = &session.identity;
         if visit.page == "terminal-socket" {

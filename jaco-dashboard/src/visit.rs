@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt::Display, str::FromStr, sync::Arc, time::Du
 
 use globset::Glob;
 use jaco_client::{
-    ApiError, Client, Error, ErrorCode, LastDeploy, ProblemQuery, ProblemReport, UsageQuery,
+    ApiError, Client, Error, ErrorCode, ProblemQuery, ProblemReport, UsageQuery,
     model::{
         ClusterProblem, DeploymentName, Principal, ProblemSubject, ReplicaId, Role, ServiceName,
         Span, Timestamp, UsageHistory,
@@ -99,24 +99,14 @@ pub(crate) fn before(at: Timestamp, length: Duration) -> Timestamp {
     Timestamp(at.0.saturating_sub(Span::from(length).0))
 }
 
-/// Returns `None` if the node is too old for a call.
-pub(crate) fn if_supported<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
-    match result {
-        Ok(value) => Ok(Some(value)),
-        Err(error) if error.code() == Some(ErrorCode::VersionMismatch) => Ok(None),
-        Err(error) => Err(error),
-    }
-}
-
 /// One request of a signed-in user.
 pub(crate) struct Visit {
     pub(crate) client: Client,
-    /// The user, unless the node is too old to say. This decides only which buttons are shown; the
-    /// cluster authorizes every call.
+    /// The user, once the node has accepted the token. This decides only which buttons are shown;
+    /// the cluster authorizes every call.
     pub(crate) who: Option<Principal>,
-    /// The problems, unless the node is too old to say. Every page needs them, because they tell
-    /// whether the rest of it is current.
-    pub(crate) problems: Option<ProblemReport>,
+    /// The problems. Every page needs them, because they show whether the rest of it is current.
+    pub(crate) problems: ProblemReport,
     pub(crate) page: String,
     pub(crate) fields: Fields,
     pub(crate) form_key: String,
@@ -139,21 +129,17 @@ impl Visit {
             "incident" | "incidents" | "search" => Some(Timestamp(0)),
             _ => None,
         };
-        self.problems = if_supported(self.client.problem_report(&query).await)?;
+        self.problems = self.client.problem_report(&query).await?;
         Ok(())
     }
 
     pub(crate) fn list_problems(&self) -> impl Iterator<Item = &ClusterProblem> {
-        self.problems.iter().flat_map(|report| &report.current)
+        self.problems.current.iter()
     }
 
     /// Lists the current problems, followed by the ended ones that the page has read.
     pub(crate) fn list_incidents(&self) -> impl Iterator<Item = &ClusterProblem> {
-        self.list_problems().chain(self.problems.iter().flat_map(|report| &report.ended))
-    }
-
-    pub(crate) async fn read_deploys(&self) -> Result<Vec<LastDeploy>, Error> {
-        Ok(if_supported(self.client.last_deploys().await)?.unwrap_or_default())
+        self.list_problems().chain(&self.problems.ended)
     }
 
     /// Formats a time in the browser's time zone, with a pattern of `strftime`.
@@ -164,7 +150,7 @@ impl Visit {
 
     /// Returns whether the user has a role for a deployment, or for the cluster itself.
     pub(crate) fn has_role(&self, role: Role, deployment: Option<&str>) -> bool {
-        self.who.as_ref().is_none_or(|who| who.role >= role) && !self.is_outside_limit(deployment)
+        self.who.as_ref().is_some_and(|who| who.role >= role) && !self.is_outside_limit(deployment)
     }
 
     pub(crate) fn offers_terminal(&self, replica: &ReplicaId) -> bool {
@@ -182,7 +168,7 @@ impl Visit {
     }
 
     pub(crate) fn is_in_maintenance(&self, deployment: &DeploymentName) -> bool {
-        self.problems.as_ref().is_some_and(|report| report.in_maintenance.contains(deployment))
+        self.problems.in_maintenance.contains(deployment)
     }
 
     /// Returns whether the user's token is limited to other deployments. `None` stands for the
@@ -237,7 +223,7 @@ impl Visit {
         let mut query = UsageQuery::new(self.period()?.to_std(), points);
         query.deployment = deployment.cloned();
         query.by_deployment = deployment.is_none();
-        let usage = if_supported(self.client.usage_history(&query).await)?.unwrap_or_default();
+        let usage = self.client.usage_history(&query).await?;
 
         // The page of a deployment has no graphs of nodes.
         let mut shown = Vec::from_iter(usage.services.values());

@@ -9,7 +9,8 @@ use jaco_model::error::ErrorCode;
 const OLD_NODE_HINT: &str = concat!(
     "upgrade the nodes to version ",
     env!("CARGO_PKG_VERSION"),
-    " or later; `jaco node list` shows their versions"
+    " or later, and those before 0.1.3 to 0.1.3 first; \
+     `jaco node list` shows their versions"
 );
 
 /// Returns what the user can do about an error, in terms of commands and flags.

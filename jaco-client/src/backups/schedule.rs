@@ -56,7 +56,7 @@ impl Client {
     /// Returns when the schedule has last written a backup, and why it has failed since.
     ///
     /// # Errors
-    /// `version_mismatch` when the node does not support the call.
+    /// When no node responds.
     pub async fn backup_schedule(&self) -> Result<BackupScheduleStatus, Error> {
         let request = pb::BackupStatusRequest {};
         let answer = self.call(Idempotent::Yes, &request, |c, r| async move {

@@ -74,7 +74,7 @@ impl Client {
     /// Lists the images of all nodes.
     ///
     /// # Errors
-    /// `version_mismatch` when the node does not support the call.
+    /// When no node responds.
     pub async fn images(&self) -> Result<ClusterImages, Error> {
         let request = pb::ListImagesRequest {};
         let answer = self

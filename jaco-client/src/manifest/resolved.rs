@@ -368,10 +368,10 @@ impl Client {
         Ok(paths)
     }
 
-    /// Returns the cluster's volumes, or none if the node lacks the call or the token may not make it.
+    /// Returns the cluster's volumes, or none if the token may not list them.
     async fn volumes_if_available(&self) -> Result<Vec<VolumeDetails>, Error> {
         self.volume_details(false).await.or_else(|error| match error.code() {
-            Some(ErrorCode::VersionMismatch | ErrorCode::PermissionDenied) => Ok(Vec::new()),
+            Some(ErrorCode::PermissionDenied) => Ok(Vec::new()),
             _ => Err(error),
         })
     }

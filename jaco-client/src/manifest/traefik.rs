@@ -147,7 +147,7 @@ impl Manifest {
 /// # Traefik
 impl Client {
     /// Returns the cluster's setting `traefik_config`, with placeholders for password hashes and
-    /// header values. It is empty if the setting is, or if the node is too old to have it.
+    /// header values. It is empty if the setting is.
     ///
     /// # Errors
     /// When no node responds.

@@ -13,7 +13,7 @@ use tonic::transport::Channel;
 
 pub use self::options::{RepoOptions, SyncOptions};
 use crate::{
-    Client, Error, ErrorCode,
+    Client, Error,
     call::{MAX_MESSAGE_BYTES, request_id},
     retry::Idempotent,
 };
@@ -110,17 +110,14 @@ impl Client {
         Ok(())
     }
 
-    /// Lists the repositories with the stacks that the caller may see. A node before 0.1.3 has none.
+    /// Lists the repositories with the stacks that the caller may see.
     ///
     /// # Errors
     /// When no node responds.
     pub async fn repos(&self) -> Result<Vec<RepoStatus>, Error> {
         let request = pb::ListReposRequest {};
         let send = |c, r| async move { service(c).list(r).await };
-        let repos = match self.call(Idempotent::Yes, &request, send).await {
-            Err(Error::Api(error)) if error.code == ErrorCode::VersionMismatch => Vec::new(),
-            response => response?.repos,
-        };
+        let repos = self.call(Idempotent::Yes, &request, send).await?.repos;
         repos.into_iter().map(|repo| repo.try_into().map_err(Error::answer)).collect()
     }
 

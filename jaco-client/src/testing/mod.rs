@@ -4,6 +4,7 @@
 //! recorded and changes the tables in the simplest way. The fake does not schedule replicas: the services of a new
 //! deployment run at once. A deleted deployment is gone at once, unless the tables have replicas of it.
 
+mod absent;
 mod backups;
 mod certificates;
 mod containers;
@@ -87,7 +88,7 @@ pub struct Tables {
     pub registry_logins: BTreeMap<String, pb::RegistryLoginRequest>,
     /// Networks.
     pub networks: Vec<pb::NetworkSummary>,
-    /// Volumes. Their sizes are reported only to a call that measures. Nodes before 0.1.2 report volumes without `id`.
+    /// Volumes. Their sizes are reported only to a call that measures.
     pub volumes: Vec<pb::VolumeSummary>,
     /// Published ports.
     pub ports: Vec<pb::PortSummary>,

@@ -24,6 +24,8 @@ pub struct MonitoringTables {
     pub in_maintenance: Vec<String>,
     /// The error of every dry run; `None` accepts them.
     pub refusal: Option<ApiError>,
+    /// The error of every request for the floating address and the witnesses.
+    pub edge_refusal: Option<ApiError>,
     /// Explanations, which are found by the last word of their subject.
     pub explanations: Vec<pb::Explanation>,
     /// The usage for every query.

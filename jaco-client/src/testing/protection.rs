@@ -1,7 +1,10 @@
 //! The exposure of the fake cluster.
 
-use jaco_model::pb::{self, protection_server::Protection};
-use tonic::{Request, Response, Status};
+use jaco_model::{
+    model::Exposure,
+    pb::{self, protection_server::Protection},
+};
+use tonic::{Request, Response};
 
 use super::{FakeCluster, services::Answer};
 
@@ -10,7 +13,7 @@ impl Protection for FakeCluster {
     /// Other commands only add a remark with it, so it is not recorded as a call.
     async fn assess(&self, _: Request<pb::AssessRequest>) -> Answer<pb::Exposure> {
         let exposure = self.edit_transfers(|tables| tables.exposure.clone());
-        exposure.map(Response::new).ok_or_else(|| Status::unimplemented("it has no exposure"))
+        Ok(Response::new(exposure.unwrap_or_else(|| Exposure::default().into())))
     }
 
     async fn start_drills(

@@ -23,6 +23,9 @@ impl VolumeRecovery for FakeCluster {
 
     /// Other commands only add a remark with it, so it is not recorded as a call.
     async fn list_trash(&self, _: Request<pb::ListTrashRequest>) -> Answer<pb::ListTrashResponse> {
+        if let Some(refusal) = self.edit_transfers(|tables| tables.trash_refusal.clone()) {
+            return Err(refusal.into());
+        }
         let copies = self.edit_transfers(|tables| tables.trash.clone());
         Ok(Response::new(pb::ListTrashResponse { copies }))
     }

@@ -7,16 +7,17 @@ use jaco_model::pb::{
     audit_server::AuditServer, backup_schedule_server::BackupScheduleServer,
     backups_server::BackupsServer, certs_server::CertsServer, cluster_server::ClusterServer,
     contents_server::ContentsServer, deploy_server::DeployServer,
-    deployment_modes_server::DeploymentModesServer, exec_server::ExecServer,
-    files_server::FilesServer, images_server::ImagesServer, logs_server::LogsServer,
-    monitoring_server::MonitoringServer, networks_server::NetworksServer,
+    deployment_modes_server::DeploymentModesServer, edge_server::EdgeServer,
+    exec_server::ExecServer, files_server::FilesServer, images_server::ImagesServer,
+    logs_server::LogsServer, monitoring_server::MonitoringServer, networks_server::NetworksServer,
     nodes_server::NodesServer, notifications_server::NotificationsServer,
     protection_server::ProtectionServer, registries_server::RegistriesServer,
-    resources_server::ResourcesServer, routes_server::RoutesServer, tasks_server::TasksServer,
-    token_server::TokenServer, transfer_progress_server::TransferProgressServer,
-    troubleshooting_server::TroubleshootingServer, upgrades_server::UpgradesServer,
-    volume_recovery_server::VolumeRecoveryServer, volume_transfers_server::VolumeTransfersServer,
-    watch_server::WatchServer,
+    repos_server::ReposServer, resources_server::ResourcesServer, routes_server::RoutesServer,
+    tasks_server::TasksServer, token_server::TokenServer,
+    transfer_progress_server::TransferProgressServer,
+    troubleshooting_server::TroubleshootingServer, updates_server::UpdatesServer,
+    upgrades_server::UpgradesServer, volume_recovery_server::VolumeRecoveryServer,
+    volume_transfers_server::VolumeTransfersServer, watch_server::WatchServer,
 };
 use tokio::{net::UnixListener, sync::mpsc, task::JoinHandle};
 use tokio_stream::wrappers::{ReceiverStream, UnixListenerStream};
@@ -56,6 +57,9 @@ impl FakeCluster {
             .add_service(ResourcesServer::new(self.clone()))
             .add_service(UpgradesServer::new(self.clone()))
             .add_service(RegistriesServer::new(self.clone()))
+            .add_service(EdgeServer::new(self.clone()))
+            .add_service(ReposServer::new(self.clone()))
+            .add_service(UpdatesServer::new(self.clone()))
     }
 
     /// Returns a connection inside the process.

@@ -29,19 +29,21 @@ pub struct TransferTables {
     pub copies: Vec<pb::VolumeCopy>,
     /// The trash.
     pub trash: Vec<pb::VolumeCopy>,
+    /// The error of every request for the trash. A cluster with a node before 0.1.3 responds with
+    /// `version_mismatch`.
+    pub trash_refusal: Option<ApiError>,
     /// Backups, the oldest first. Every backup and restore reports the last one.
     pub backups: Vec<pb::VolumeBackup>,
     /// The gaps in the protection of volumes.
     pub gaps: Vec<pb::ProtectionGap>,
-    /// What the loss of hosts would cost. Without it, the cluster responds like one of 0.1.2.
+    /// What the loss of hosts would cost. Without it, no volume is at risk.
     pub exposure: Option<pb::Exposure>,
     /// The content of volumes as tar archives or dumps, by id.
     pub archives: BTreeMap<String, Vec<u8>>,
     /// Leaves new transfers queued, until the test sets their phase or they are cancelled. Their
     /// effect on the other tables is still immediate.
     pub holds_transfers: bool,
-    /// Errors for the next attempts to follow a transfer, in order. After `version_mismatch`, the
-    /// client polls the list of transfers, as it does with a node of 0.1.2.
+    /// Errors for the next attempts to follow a transfer, in order.
     pub watch_refusals: VecDeque<ApiError>,
 }
 
@@ -181,7 +183,7 @@ impl VolumeTransfers for FakeCluster {
         })
     }
 
-    /// Waits poll this, so it is not recorded as a call.
+    /// Other commands only add a remark with it, so it is not recorded as a call.
     async fn list(
         &self,
         _: Request<pb::ListTransfersRequest>,

@@ -110,7 +110,7 @@ impl VolumeHandle {
     /// after a day.
     ///
     /// # Errors
-    /// `validation_failed` if the options select a copy, and `version_mismatch` before 0.1.3.
+    /// `validation_failed` if the options select a copy.
     pub async fn start_group_export(
         &self,
         options: &ExportOptions,

@@ -40,7 +40,7 @@ impl VolumeHandle {
     /// Lists the volume's backups, even if the volume was deleted.
     ///
     /// # Errors
-    /// `version_mismatch` when the node does not support the call.
+    /// When no node responds.
     pub async fn backups(&self) -> Result<VolumeBackupList, Error> {
         self.client.volume_backups(Some(self.id.as_str())).await
     }
@@ -48,7 +48,7 @@ impl VolumeHandle {
     /// Keeps a backup for good, by default the newest one, and returns it.
     ///
     /// # Errors
-    /// The subcode `backup_not_found`, or `version_mismatch` before 0.1.3.
+    /// The subcode `backup_not_found`.
     pub async fn keep_backup(
         &self,
         backup: Option<&VolumeBackupId>,
@@ -195,7 +195,7 @@ impl Client {
     /// Lists the backups of one volume or of all, from their repositories.
     ///
     /// # Errors
-    /// `version_mismatch` when the node does not support the call.
+    /// When no node responds.
     pub async fn volume_backups(&self, volume: Option<&str>) -> Result<VolumeBackupList, Error> {
         let request = pb::ListVolumeBackupsRequest { volume: volume.map(str::to_owned) };
         let response = self
@@ -214,7 +214,7 @@ impl Client {
     /// not work.
     ///
     /// # Errors
-    /// `version_mismatch` when the node does not support the call.
+    /// When no node responds.
     pub async fn protection_gaps(&self) -> Result<Vec<ProtectionGap>, Error> {
         decode_all(self.list_transfers(false).await?.gaps)
     }

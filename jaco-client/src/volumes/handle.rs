@@ -167,8 +167,8 @@ impl VolumeHandle {
         })
     }
 
-    /// Refuses a source node that does not have the selected copy. A download has no source node,
-    /// and nodes of 0.1.2 ignore the source node of a clone that reads a copy.
+    /// Refuses a source node that does not have the selected copy. The request for a download
+    /// has no source node, so the cluster cannot check that.
     pub(super) async fn check_node_of_copy(
         &self,
         id: &CopyId,

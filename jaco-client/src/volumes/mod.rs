@@ -55,19 +55,22 @@ where
 impl Client {
     /// Lists every volume on every node with the name that people know, its kind, state and users.
     /// With `measure`, the nodes are asked for the sizes and whether the volumes still exist, which
-    /// takes longer. Nodes before 0.1.2 report no sizes, and only the users in the volume's own
-    /// deployment.
+    /// takes longer.
     ///
     /// # Errors
-    /// `version_mismatch` when the node does not support the call.
+    /// When no node responds.
     pub async fn volume_details(&self, measure: bool) -> Result<Vec<VolumeDetails>, Error> {
-        decode_all(self.list_volumes(measure).await?)
+        let request = pb::ListVolumesRequest { measure };
+        let response = self
+            .call(Idempotent::Yes, &request, |c, r| async move { resources(c).volumes(r).await })
+            .await?;
+        decode_all(response.volumes)
     }
 
     /// Lists the copies of volumes.
     ///
     /// # Errors
-    /// `version_mismatch` when the node does not support the call.
+    /// When no node responds.
     pub async fn volume_copies(&self) -> Result<Vec<VolumeCopy>, Error> {
         decode_all(self.list_transfers(false).await?.copies)
     }
@@ -77,7 +80,7 @@ impl Client {
     /// there, and keeps the previous copies as spares. No data is copied.
     ///
     /// # Errors
-    /// `volume_not_found`, `unknown_node`; `version_mismatch` for nodes before 0.1.2.
+    /// `volume_not_found`, `unknown_node`.
     pub async fn adopt_volumes(
         &self,
         names: &[impl AsRef<str>],
@@ -95,13 +98,5 @@ impl Client {
         )
         .await?;
         Ok(())
-    }
-
-    async fn list_volumes(&self, measure: bool) -> Result<Vec<pb::VolumeSummary>, Error> {
-        let request = pb::ListVolumesRequest { measure };
-        let response = self
-            .call(Idempotent::Yes, &request, |c, r| async move { resources(c).volumes(r).await })
-            .await?;
-        Ok(response.volumes)
     }
 }

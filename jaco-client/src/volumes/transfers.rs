@@ -34,18 +34,6 @@ fn build_evacuation(node: &NodeName, options: &EvacuateOptions) -> pb::StartTran
     }
 }
 
-/// Returns whether a node of 0.1.2 would do something else than a request asks for, because it
-/// ignores an option. Such a node lacks the service to which these requests go.
-fn needs_current_node(request: &pb::StartTransfersRequest) -> bool {
-    let restores_copy = request.kind == TransferKind::Restore.as_str() && request.copy.is_some();
-    request.group
-        || request.trash
-        || request.strip_components > 0
-        || request.backup.is_some()
-        || request.deployment.is_some()
-        || restores_copy
-}
-
 pub(crate) fn name_hazards(hazards: &[Hazard]) -> Vec<String> {
     hazards.iter().map(ToString::to_string).collect()
 }
@@ -61,7 +49,7 @@ impl Client {
     /// Lists the running and recent transfers, the oldest first.
     ///
     /// # Errors
-    /// `version_mismatch` when the node does not support the call.
+    /// When no node responds.
     pub async fn transfers(&self) -> Result<Vec<VolumeTransfer>, Error> {
         decode_all(self.list_transfers(true).await?.transfers)
     }
@@ -107,7 +95,7 @@ impl Client {
         take_only(self.plan_transfers(request).await?)
     }
 
-    /// Makes a dry run. Every release with transfers honours it for every kind of transfer.
+    /// Makes a dry run.
     pub(super) async fn plan_transfers(
         &self,
         request: pb::StartTransfersRequest,
@@ -121,11 +109,7 @@ impl Client {
     ) -> Result<Vec<VolumeTransfer>, Error> {
         let response = self
             .call(Idempotent::Yes, &request, |c, r| async move {
-                if needs_current_node(r.get_ref()) {
-                    VolumeRecoveryClient::new(c).start(r).await
-                } else {
-                    VolumeTransfersClient::new(c).start(r).await
-                }
+                VolumeRecoveryClient::new(c).start(r).await
             })
             .await?;
         decode_all(response.transfers)

@@ -1,7 +1,6 @@
 //! Lists the trash, brings volumes back from it, and empties it.
 
 use jaco_model::{
-    error::ErrorCode,
     model::{DeploymentName, TransferKind, VolumeCopy},
     pb::{self, volume_recovery_client::VolumeRecoveryClient},
 };
@@ -20,7 +19,7 @@ impl Client {
     /// Lists the deleted data that nodes still have, the oldest first.
     ///
     /// # Errors
-    /// `version_mismatch` while some nodes are older than 0.1.3. Deletions are final then.
+    /// `version_mismatch` while some nodes are older than 0.1.3.
     pub async fn trash(&self) -> Result<Vec<VolumeCopy>, Error> {
         let response = self
             .call(Idempotent::Yes, &pb::ListTrashRequest {}, |c, r| async move {
@@ -44,15 +43,8 @@ impl Client {
             .call(Idempotent::Yes, &request, |c, r| async move {
                 VolumeRecoveryClient::new(c).purge_deployment(r).await
             })
-            .await;
-
-        match response {
-            // A cluster with an older node has no trash.
-            Err(error) if error.code() == Some(ErrorCode::VersionMismatch) => {
-                self.delete(deployment, true).await
-            }
-            response => Ok(Deleted { volumes: response?.volumes }),
-        }
+            .await?;
+        Ok(Deleted { volumes: response.volumes })
     }
 }
 
@@ -85,19 +77,11 @@ impl VolumeHandle {
     /// Those of `remove`, or `permission_denied` unless the caller is an administrator.
     pub async fn purge(&self, options: &RemoveVolumeOptions) -> Result<(), Error> {
         let request = build_removal(self.id.as_str(), options);
-        let response = self
-            .client
+        self.client
             .call(Idempotent::Yes, &request, |c, r| async move {
                 VolumeRecoveryClient::new(c).purge_volume(r).await
             })
-            .await;
-
-        match response {
-            // A cluster with an older node has no trash.
-            Err(error) if error.code() == Some(ErrorCode::VersionMismatch) => {
-                self.remove(options).await
-            }
-            response => response.map(drop),
-        }
+            .await?;
+        Ok(())
     }
 }

@@ -407,10 +407,10 @@ async fn runs_that_ended_are_in_nobodys_way() {
     assert!(matches!(removed, WaitResult::TimedOut(_)), "{removed:?}");
 }
 
-/// Returns a cluster with copies of `jaco_shop_data` on two nodes. Nodes before 0.1.2 report an empty id.
-fn cluster_with_copies(id: &str) -> FakeCluster {
+/// Returns a cluster with copies of `jaco_shop_data` on two nodes.
+fn cluster_with_copies() -> FakeCluster {
     let copy = |node: &str| jaco_client::testing::pb::VolumeSummary {
-        id: id.into(),
+        id: "shop/data".into(),
         name: "jaco_shop_data".into(),
         deployment: "shop".into(),
         node: node.into(),
@@ -422,35 +422,10 @@ fn cluster_with_copies(id: &str) -> FakeCluster {
 }
 
 #[tokio::test]
-async fn a_volume_is_removed_from_one_node_only_if_the_daemon_can_do_that() {
+async fn a_volume_is_removed_only_from_the_selected_node() {
     let node: jaco_client::model::NodeName = "node-a".parse().unwrap();
-    let old = cluster_with_copies("");
-    let error = old
-        .client()
-        .volume("jaco_shop_data")
-        .remove(&RemoveVolumeOptions::new().with_node(node.clone()))
-        .await
-        .unwrap_err();
-    assert_eq!(error.code(), Some(ErrorCode::VersionMismatch));
-    assert_eq!(old.calls(), ["volumes"]);
-
-    let client = cluster_with_copies("shop/data").client();
-    client
-        .volume("shop/data")
-        .remove(&RemoveVolumeOptions::new().with_node(node.clone()))
-        .await
-        .unwrap();
+    let client = cluster_with_copies().client();
+    client.volume("shop/data").remove(&RemoveVolumeOptions::new().with_node(node)).await.unwrap();
     let remaining = client.volume_details(false).await.unwrap();
     assert_eq!(remaining.iter().map(|v| v.summary.node.as_str()).collect::<Vec<_>>(), ["node-b"]);
-}
-
-#[tokio::test]
-async fn the_id_that_is_shown_for_a_volume_of_an_old_daemon_removes_it() {
-    let client = cluster_with_copies("").client();
-    let error = client.volume("shop/other").remove(&RemoveVolumeOptions::new()).await.unwrap_err();
-    assert_eq!(error.code(), Some(ErrorCode::VolumeNotFound));
-    let id = client.volume_details(true).await.unwrap().remove(0).id;
-    assert_eq!(id, "shop/data");
-    client.volume(id.as_str()).remove(&RemoveVolumeOptions::new()).await.unwrap();
-    assert!(client.volume_details(false).await.unwrap().is_empty());
 }

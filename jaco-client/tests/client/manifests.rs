@@ -227,7 +227,7 @@ async fn volumes_are_fetched_only_for_manifests_with_relative_mounts() {
     resolve("/srv/data").await.unwrap();
     assert!(fake.calls().is_empty());
 
-    fake.refuse(ApiError::new(ErrorCode::VersionMismatch, "no such call"));
+    fake.refuse(ApiError::new(ErrorCode::PermissionDenied, "no list"));
     resolve("./data").await.unwrap();
     let directory = pb::VolumeSummary {
         id: "shop/./data".into(),

@@ -120,24 +120,19 @@ async fn an_export_returns_what_an_import_has_stored() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wait_reports_each_phase_also_with_a_node_that_can_only_list_transfers() {
-    for is_old_node in [false, true] {
-        let fake = cluster_with_volume();
-        let started = start_held_move(&fake).await;
-        if is_old_node {
-            refuse_watch(&fake, ErrorCode::VersionMismatch);
-        }
+async fn a_wait_reports_each_phase() {
+    let fake = cluster_with_volume();
+    let started = start_held_move(&fake).await;
 
-        let mut seen = Vec::new();
-        let waiting = started.wait_with_progress(TIMEOUT, |transfer| {
-            seen.push(transfer.phase);
-            let next = if transfer.phase == TransferPhase::Queued { "copying" } else { "done" };
-            fake.edit_transfers(|tables| tables.transfers[0].phase = next.into());
-        });
+    let mut seen = Vec::new();
+    let waiting = started.wait_with_progress(TIMEOUT, |transfer| {
+        seen.push(transfer.phase);
+        let next = if transfer.phase == TransferPhase::Queued { "copying" } else { "done" };
+        fake.edit_transfers(|tables| tables.transfers[0].phase = next.into());
+    });
 
-        assert_eq!(waiting.await.unwrap().phase, TransferPhase::Done);
-        assert_eq!(seen, [TransferPhase::Queued, TransferPhase::Copying]);
-    }
+    assert_eq!(waiting.await.unwrap().phase, TransferPhase::Done);
+    assert_eq!(seen, [TransferPhase::Queued, TransferPhase::Copying]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -177,19 +172,14 @@ async fn a_wait_retries_only_errors_that_can_pass() {
 
 #[tokio::test(start_paused = true)]
 async fn a_wait_for_an_unknown_transfer_fails_soon() {
-    for (is_old_node, seconds) in [(false, 1), (true, 10)] {
-        let fake = cluster_with_volume();
-        if is_old_node {
-            refuse_watch(&fake, ErrorCode::VersionMismatch);
-        }
+    let fake = cluster_with_volume();
 
-        let began = Instant::now();
-        let error = fake.client().transfer("mistyped").wait().await.unwrap_err();
+    let began = Instant::now();
+    let error = fake.client().transfer("mistyped").wait().await.unwrap_err();
 
-        assert_eq!(error.code(), Some(ErrorCode::VolumeNotFound));
-        assert_eq!(error.subcode(), Some(ErrorSubcode::TransferNotFound));
-        assert!(began.elapsed() < Duration::from_secs(seconds), "{:?}", began.elapsed());
-    }
+    assert_eq!(error.code(), Some(ErrorCode::VolumeNotFound));
+    assert_eq!(error.subcode(), Some(ErrorSubcode::TransferNotFound));
+    assert!(began.elapsed() < Duration::from_secs(1), "{:?}", began.elapsed());
 }
 
 #[tokio::test]

@@ -9,10 +9,7 @@ use jaco_client::{
 use maud::html;
 
 use super::{Action, plans::ActionPlan, volumes::describe_transfer};
-use crate::{
-    html::chip,
-    visit::{Visit, if_supported},
-};
+use crate::{html::chip, visit::Visit};
 
 const MOVE_TIMEOUT: Duration = Duration::from_hours(24);
 
@@ -72,9 +69,7 @@ pub(super) async fn plan_evacuation(visit: &Visit, node: &NodeName) -> Result<Ac
 /// Plans the moves, and checks that nothing else keeps the node from being drained.
 async fn try_evacuation(client: &Client, node: &NodeName) -> Result<Vec<VolumeTransfer>, Error> {
     let moves = client.plan_evacuation(node, &EvacuateOptions::new()).await?;
-    let Err(error) =
-        if_supported(client.dry_run(&OperatorAction::Drain { node: node.clone() }).await)
-    else {
+    let Err(error) = client.dry_run(&OperatorAction::Drain { node: node.clone() }).await else {
         return Ok(moves);
     };
     let Error::Api(refusal) = &error else { return Err(error) };

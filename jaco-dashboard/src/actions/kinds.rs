@@ -90,7 +90,7 @@ impl Action {
             ActionSubject::Deployment | ActionSubject::Data => may_change(deployment_part(name)),
             ActionSubject::Node | ActionSubject::Target => visit.has_role(Role::Admin, None),
             // A limited token sees only the repositories of its deployments.
-            ActionSubject::Repo => visit.who.as_ref().is_none_or(|who| who.role >= Role::Deployer),
+            ActionSubject::Repo => visit.who.as_ref().is_some_and(|who| who.role >= Role::Deployer),
             ActionSubject::Problem => {
                 // A node's problem names deployments only in its effects.
                 let problem = visit.list_problems().find(|own| own.id == name);

@@ -15,7 +15,7 @@ use super::{
 use crate::{
     html::differences,
     pages::updates::read_updates,
-    visit::{ServiceSelection, Visit, if_supported, refuse},
+    visit::{ServiceSelection, Visit, refuse},
 };
 
 /// The contents of the page that asks for confirmation.
@@ -50,9 +50,9 @@ pub(super) async fn plan(action: Action, visit: &Visit, name: &str) -> Result<Ac
     let mut plan = Box::pin(describe(action, visit, name)).await?;
     let Some(request) = &plan.request else { return Ok(plan) };
 
-    match if_supported(visit.client.dry_run(request).await) {
+    match visit.client.dry_run(request).await {
         Ok(warnings) => {
-            for warning in warnings.unwrap_or_default() {
+            for warning in warnings {
                 match Hazard::from_warning(&warning) {
                     Some(hazard) => plan.obstacle = Some(refuse_hazard(hazard, &warning.message)),
                     None => plan.steps.push(format!("Note that {}.", warning.message)),

@@ -10,7 +10,7 @@ use super::{deployment_part, plans::ActionPlan, read_target_node};
 use crate::{html::current_if, visit::Visit};
 
 pub(super) async fn plan_backup(visit: &Visit, volume: &str) -> Result<ActionPlan, Error> {
-    // A node before 0.1.3 has no dry run, so this checks that the user may see the deployment.
+    // A deployment that the user may not see gets an error page instead of a plan.
     visit.client.deployment(&deployment_part(volume).parse()?, None, false).await?;
 
     let mut plan = ActionPlan::new(OperatorAction::BackUp { volume: volume.into() });

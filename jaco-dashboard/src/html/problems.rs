@@ -1,6 +1,6 @@
 //! Shows problems, each with its cause, its last output and its remedies.
 
-use jaco_client::model::{ClusterProblem, OperatorAction, ProblemSubject, Remedy, units};
+use jaco_client::model::{ClusterProblem, OperatorAction, Remedy, units};
 use maud::{Markup, html};
 
 use super::{Tone, humanize, prose, time};
@@ -109,10 +109,6 @@ fn render_course(visit: &Visit, problem: &ClusterProblem) -> Markup {
 
 pub(crate) fn render_remedies(visit: &Visit, problem: &ClusterProblem) -> Markup {
     html! {
-        // Nodes before 0.1.3 send only the command.
-        @if problem.remedies.is_empty() {
-            div.tools { (link_to_subject(problem)) code.command { (problem.command) } }
-        }
         @for remedy in &problem.remedies {
             div.tools.remedy {
                 (render_button(visit, remedy))
@@ -149,24 +145,5 @@ fn render_button(visit: &Visit, remedy: &Remedy) -> Markup {
             link_to_page("volumes", "Volumes", "")
         }
         action => Action::button_for(visit, action),
-    }
-}
-
-/// Shows a link to the page with the details of a problem.
-fn link_to_subject(problem: &ClusterProblem) -> Markup {
-    match problem.about() {
-        Some(ProblemSubject::Service { deployment, service }) => {
-            link_to_page("explain", "Explain", &format!("{deployment}/{service}"))
-        }
-        Some(ProblemSubject::Rollout(deployment)) => {
-            link_to_page("revisions", "History", deployment.as_str())
-        }
-        Some(ProblemSubject::Volume(id) | ProblemSubject::ReplacedData(id)) => {
-            link_to_page("volumes", "Volumes", id.as_str())
-        }
-        Some(ProblemSubject::Node(node) | ProblemSubject::Disk(node)) => {
-            link_to_page("nodes", "Nodes", node.as_str())
-        }
-        _ => html! {},
     }
 }

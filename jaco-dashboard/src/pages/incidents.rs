@@ -15,13 +15,13 @@ use crate::{
         problems::{link_incident, rate_problem},
         table,
     },
-    visit::{Visit, if_supported},
+    visit::Visit,
 };
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let mut targets = None;
     if visit.has_role(Role::Admin, None) {
-        targets = if_supported(visit.client.notification_targets().await)?;
+        targets = Some(visit.client.notification_targets().await?);
     }
 
     let rows = visit.list_incidents().map(|problem| list_incident(visit, problem));

@@ -9,23 +9,15 @@ use maud::{Markup, html};
 use crate::{
     actions::Action,
     html::{Tone, note, plain, table, time},
-    visit::{Visit, if_supported},
+    visit::Visit,
 };
 
 /// Reads the results of the last checks. A page never makes the cluster ask a registry.
-pub(super) async fn read_all(
-    visit: &Visit,
-    query: UpdateQuery,
-) -> Result<Vec<DeploymentUpdates>, Error> {
-    Ok(if_supported(visit.client.updates(&query).await)?.unwrap_or_default())
-}
-
-/// Does the same for one deployment.
 pub(crate) async fn read_updates(
     visit: &Visit,
     name: &DeploymentName,
 ) -> Result<DeploymentUpdates, Error> {
-    let mut found = read_all(visit, UpdateQuery::new().with_deployment(name)).await?;
+    let mut found = visit.client.updates(&UpdateQuery::new().with_deployment(name)).await?;
     Ok(found.pop().unwrap_or_else(|| DeploymentUpdates::new(name.clone())))
 }
 

@@ -17,15 +17,15 @@ use crate::{
         layout::{Page, Refresh},
         note, plain, table, time,
     },
-    visit::{Visit, if_supported, link_to},
+    visit::{Visit, link_to},
 };
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let volumes = visit.client.volume_details(false).await?;
-    let exposure = if_supported(visit.client.exposure().await)?.unwrap_or_default();
-    let mut transfers = if_supported(visit.client.transfers().await)?.unwrap_or_default();
+    let exposure = visit.client.exposure().await?;
+    let mut transfers = visit.client.transfers().await?;
 
-    let trash = if_supported(visit.client.trash().await)?.unwrap_or_default();
+    let trash = visit.client.trash().await?;
 
     // The updates of standing copies are routine, and the column of copies shows their results.
     transfers.retain(|transfer| transfer.kind != TransferKind::Copy);

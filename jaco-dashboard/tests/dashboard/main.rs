@@ -129,27 +129,6 @@ async fn a_problem_offers_a_button_for_each_remedy() {
 }
 
 #[tokio::test]
-async fn a_problem_from_an_older_node_links_to_its_subject() {
-    let fake = FakeCluster::default();
-    let browser = Browser::new(&fake).sign_in().await;
-
-    for (id, link) in [
-        ("service/shop/web", "./explain?name=shop%2Fweb"),
-        ("rollout/shop", "./revisions?name=shop"),
-        ("volume/shop/data", "./volumes?name=shop%2Fdata"),
-        ("disk/a", "./nodes?name=a"),
-        ("of/a/later/release", r#"<div class="tools"><code"#),
-    ] {
-        let problem = pb::ClusterProblem { id: id.into(), ..Default::default() };
-        fake.edit_monitoring(|tables| tables.problems = vec![problem]);
-
-        let page = browser.read("").await;
-
-        assert!(page.contains(link), "{id}: {page}");
-    }
-}
-
-#[tokio::test]
 async fn every_page_says_that_it_may_be_outdated_without_a_leader() {
     let fake = FakeCluster::default();
     let browser = Browser::new(&fake).sign_in().await;

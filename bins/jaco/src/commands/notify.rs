@@ -207,22 +207,17 @@ async fn warn_of_idle_options(filter: &NotificationFilter, client: &Client, out:
 async fn list(client: &Client, out: &mut Output) -> Result<(), Error> {
     let targets = client.notification_targets().await?;
     out.result(&targets, |out| {
-        let mut headers = vec!["NAME", "KIND", "HOST", "PENDING", "REASON"];
-        // Scripts may read the columns that 0.1.2 prints.
-        let has_filters = targets.iter().any(|own| own.filter != NotificationFilter::default());
-        headers.extend(has_filters.then_some("FILTER"));
-
-        let mut table = Table::new(&headers);
+        let mut table = Table::new(&["NAME", "KIND", "HOST", "PENDING", "REASON", "FILTER"]);
         for target in &targets {
-            let mut fields = vec![
+            let fields = [
                 target.name.clone(),
                 target.kind.to_string(),
                 target.host.clone(),
                 target.pending.to_string(),
                 target.error.clone().unwrap_or_default(),
+                describe_filter(&target.filter),
             ];
-            fields.extend(has_filters.then(|| describe_filter(&target.filter)));
-            table.add_row(fields.into_iter().map(Into::into));
+            table.row(fields.map(Into::into));
         }
         let table = table.render(out);
         out.text(&table)

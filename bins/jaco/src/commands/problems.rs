@@ -13,6 +13,7 @@ use crate::{
     cli::duration,
     error::Error,
     output::{Output, Printable, style},
+    resources::warn_if_failed,
 };
 
 const MAX_OUTPUT_LINES: usize = 5;
@@ -70,9 +71,6 @@ async fn list(since: Option<Timestamp>, client: &Client, out: &mut Output) -> Re
     let mut query = ProblemQuery::default();
     query.ended_since = since;
     let report = client.problem_report(&query).await?;
-    if since.is_some() && !report.keeps_records {
-        out.warn("ended problems are recorded only when every node runs 0.1.3 or later");
-    }
 
     let all: Vec<_> = report.current.iter().chain(&report.ended).collect();
     out.result(&all, |out| {
@@ -119,11 +117,6 @@ fn describe_course(problem: &ClusterProblem, now: Timestamp) -> String {
 
 /// Prints each command on a line of its own, so that it can be copied.
 fn print_remedies(problem: &ClusterProblem, out: &mut Output) -> Result<(), Error> {
-    // Nodes before 0.1.3 send only the command.
-    if problem.remedies.is_empty() && !problem.command.is_empty() {
-        return print_section("Run", std::slice::from_ref(&problem.command), out);
-    }
-
     for (position, remedy) in problem.remedies.iter().enumerate() {
         let mut lines = vec![remedy.command.clone()];
         if !remedy.effect.is_empty() {
@@ -159,7 +152,7 @@ pub(crate) async fn warn_of_problems(
     out: &mut Output,
 ) -> Result<(), Error> {
     out.flush()?;
-    let mut problems = read_report_for_warnings(client).await.current;
+    let mut problems = read_report_for_warnings(client, out).await.current;
     problems.retain(|problem| problem.recovered_at.is_none());
     problems.retain(|problem| deployment.is_none_or(|name| problem.deployments.contains(name)));
     for problem in problems.iter().take(MAX_WARNINGS) {
@@ -173,10 +166,9 @@ pub(crate) async fn warn_of_problems(
     Ok(())
 }
 
-/// Returns the problems without their remedies, for a command that has done its own work. It is
-/// empty if the node does not answer, or is older than 0.1.2.
-pub(crate) async fn read_report_for_warnings(client: &Client) -> ProblemReport {
+/// Returns the problems without their remedies, for a command that has done its own work.
+pub(crate) async fn read_report_for_warnings(client: &Client, out: &Output) -> ProblemReport {
     let mut query = ProblemQuery::default();
     query.skip_remedies = true;
-    client.problem_report(&query).await.unwrap_or_default()
+    warn_if_failed("the problems", client.problem_report(&query).await, out)
 }

@@ -77,8 +77,7 @@ pub async fn run(
     if !args.watch {
         let view = client.status(&query).await?;
         known(target, &view)?;
-        // Nodes before 0.1.2 have no copies.
-        let mut copies = client.volume_copies().await.unwrap_or_default();
+        let mut copies = client.volume_copies().await?;
         copies.retain(|copy| {
             copy.role == CopyRole::Standing
                 && copy.volumes.iter().any(|volume| view.deployment(&volume.deployment).is_some())

@@ -224,11 +224,6 @@ impl Output {
         })
     }
 
-    /// Returns false if a script may be reading a table, and rely on its released columns.
-    pub(crate) fn shows_new_columns(&self) -> bool {
-        self.terminal.is_some()
-    }
-
     /// Returns the writer for standard error.
     #[must_use]
     pub fn stderr(&self) -> StderrWriter {

@@ -6,6 +6,7 @@ use jaco_model::model::{
     VolumeBackupList, VolumeBackupStatus, VolumeRef,
 };
 
+use super::warn_if_failed;
 use crate::{
     error::Error,
     output::{Output, style, table::Table},
@@ -63,10 +64,8 @@ pub(crate) async fn run(
 ) -> Result<(), Error> {
     let list = list(volume, client).await?;
     out.result(&list.backups, |out| {
-        // Scripts rely on the columns of 0.1.2.
         let headers = ["BACKUP", "TIME", "VOLUMES", "KIND", "SIZE", "ADDED", "REPOSITORY", "KEPT"];
-        let columns = headers.len() - usize::from(!out.shows_new_columns());
-        let mut table = Table::new(&headers[..columns]).with_optional(&["REPOSITORY", "ADDED"]);
+        let mut table = Table::new(&headers).with_optional(&["REPOSITORY", "ADDED"]);
 
         for backup in &list.backups {
             let kind = match backup.consistency {
@@ -88,7 +87,7 @@ pub(crate) async fn run(
                 backup.location(),
                 describe_retention(backup).to_owned(),
             ];
-            table.add_row(cells.into_iter().take(columns).map(Into::into));
+            table.row(cells.map(Into::into));
         }
         let table = table.render(out);
         out.text(&table)
@@ -153,7 +152,7 @@ pub(super) fn summarize(status: &VolumeBackupStatus, now: Timestamp) -> String {
     format!("backup: {newest}{}", if status.error.is_some() { " (failing)" } else { "" })
 }
 
-/// Names the volumes of some deployments that the loss of a node would hurt. Nodes before 0.1.2 report none.
+/// Names the volumes of some deployments that the loss of a node would hurt.
 pub(crate) async fn warn_of_gaps(
     is_shown: impl Fn(&DeploymentName) -> bool,
     client: &Client,
@@ -161,15 +160,14 @@ pub(crate) async fn warn_of_gaps(
 ) -> Result<(), Error> {
     out.flush()?;
     let mut bare = Vec::new();
-    for ProtectionGap { volume, problem } in client.protection_gaps().await.unwrap_or_default() {
+    for ProtectionGap { volume, problem } in list_gaps(client, out).await {
         match problem {
             _ if !is_shown(&volume.deployment) => {}
             Some(problem) => out.warn(&format!("{}: {problem}", volume.id)),
             None => bare.push(volume),
         }
     }
-    // Nodes before 0.1.3 have no drills.
-    let drills = client.exposure().await.unwrap_or_default().drills;
+    let drills = warn_if_failed("the drills", client.exposure().await, out).drills;
     warn_of_failed_drills(drills.iter().filter(|drill| is_shown(&drill.deployment)), out);
 
     if !bare.is_empty() {
@@ -179,6 +177,10 @@ pub(crate) async fn warn_of_gaps(
         ));
     }
     Ok(())
+}
+
+async fn list_gaps(client: &Client, out: &Output) -> Vec<ProtectionGap> {
+    warn_if_failed("the unprotected volumes", client.protection_gaps().await, out)
 }
 
 pub(crate) fn warn_of_failed_drills<'a>(drills: impl IntoIterator<Item = &'a Drill>, out: &Output) {
@@ -191,7 +193,7 @@ pub(crate) fn warn_of_failed_drills<'a>(drills: impl IntoIterator<Item = &'a Dri
 
 /// Prints what is wrong with the backups and failovers of volumes. Never fails.
 pub(crate) async fn warn_of_problems(client: &Client, out: &Output) {
-    for ProtectionGap { volume, problem } in client.protection_gaps().await.unwrap_or_default() {
+    for ProtectionGap { volume, problem } in list_gaps(client, out).await {
         if let Some(problem) = problem {
             out.warn(&format!("{}: {problem}", volume.id));
         }

@@ -139,7 +139,7 @@ async fn warn_of_maintenance(
     out: &mut Output,
 ) -> Result<(), Error> {
     out.flush()?;
-    let report = read_report_for_warnings(client).await;
+    let report = read_report_for_warnings(client, out).await;
     for name in report.in_maintenance.iter().filter(|name| shown.contains(name)) {
         out.warn(&format!("the routes of {name} show the maintenance page"));
     }

@@ -3,6 +3,7 @@
 use jaco_client::Client;
 use jaco_model::model::{Timestamp, VolumeCopy, VolumeRef};
 
+use super::warn_if_failed;
 use crate::{
     error::Error,
     output::{Output, style, table::Table},
@@ -20,9 +21,9 @@ pub(crate) async fn run(client: &Client, out: &mut Output) -> Result<(), Error> 
 }
 
 /// Prints the trash after the list of volumes. Scripts rely on that list, so this goes to standard
-/// error, and a cluster without a trash is no error.
+/// error.
 pub(super) async fn mention(client: &Client, out: &Output) {
-    let trash = client.trash().await.unwrap_or_default();
+    let trash = warn_if_failed("the trash", client.trash().await, out);
     if !trash.is_empty() {
         out.say(build_table(&trash, out.now()).render(out));
         out.say(UNDELETE_HINT);

@@ -1,6 +1,6 @@
 //! Shows the images of services beside their tags, and safety points.
 
-use jaco_client::{Client, ErrorCode, UpdateQuery};
+use jaco_client::{Client, UpdateQuery};
 use jaco_model::model::{
     DeploymentName, DeploymentUpdates, ImageUpdate, ImageUpdateState, SafetyPoint, shorten_digest,
     units,
@@ -15,15 +15,12 @@ use crate::{
     },
 };
 
-/// Returns what the cluster knows about the updates of a deployment. A node before 0.1.3 knows nothing.
+/// Returns what the cluster knows about the updates of a deployment.
 pub(crate) async fn read_updates(
     name: &DeploymentName,
     client: &Client,
 ) -> Result<DeploymentUpdates, Error> {
-    let found = match client.updates(&UpdateQuery::new().with_deployment(name)).await {
-        Err(error) if error.code() == Some(ErrorCode::VersionMismatch) => None,
-        result => result?.pop(),
-    };
+    let found = client.updates(&UpdateQuery::new().with_deployment(name)).await?.pop();
     Ok(found.unwrap_or_else(|| DeploymentUpdates::new(name.clone())))
 }
 

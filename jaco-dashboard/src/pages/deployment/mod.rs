@@ -63,7 +63,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
         client.volume_details(false),
         visit.read_usage(GRAPH_POINTS, Some(&name))
     );
-    let (deploys, exposure) = tokio::try_join!(visit.read_deploys(), read_exposure(visit))?;
+    let (deploys, exposure) = tokio::try_join!(visit.client.last_deploys(), read_exposure(visit))?;
     let view = DeploymentView {
         visit,
         status: &status,

@@ -16,7 +16,7 @@ use jaco_client::{
 use maud::{Markup, html};
 
 pub(super) use self::applications::{render_author, render_loss, render_urls, render_version};
-use super::{edge::render_addresses, repos::render_commits, updates::read_all};
+use super::{edge::render_addresses, repos::render_commits};
 use crate::{
     cache::Cached,
     html::{
@@ -24,7 +24,7 @@ use crate::{
         layout::{Page, Refresh},
         problems::{count_trouble, link_incident, render_problems},
     },
-    visit::{Visit, if_supported},
+    visit::Visit,
 };
 
 const DAY_INTERVAL: Duration = Duration::from_secs(30);
@@ -69,8 +69,7 @@ async fn read_sites(
 ) -> Result<Arc<UsageHistory>, Error> {
     query.by_site = true;
     let client = visit.client.clone();
-    let fetch =
-        async move { Ok(if_supported(client.usage_history(&query).await)?.unwrap_or_default()) };
+    let fetch = async move { client.usage_history(&query).await };
     cached.read(interval, fetch.boxed()).await
 }
 
@@ -82,7 +81,7 @@ pub(super) async fn read_last_minute(visit: &Visit) -> Result<Arc<UsageHistory>,
 
 pub(super) async fn read_exposure(visit: &Visit) -> Result<Arc<Exposure>, Error> {
     let client = visit.client.clone();
-    let fetch = async move { Ok(if_supported(client.exposure().await)?.unwrap_or_default()) };
+    let fetch = async move { client.exposure().await };
     visit.session.cache.exposure.read(USAGE_INTERVAL, fetch.boxed()).await
 }
 
@@ -100,12 +99,13 @@ impl<'a> Overview<'a> {
         )?;
 
         let query = StatusQuery::default();
+        let last_checks = UpdateQuery::new();
         let (status, nodes, edge, deploys, updates) = tokio::try_join!(
             visit.client.status(&query),
             visit.client.nodes(),
             visit.client.edge_status(),
-            visit.read_deploys(),
-            read_all(visit, UpdateQuery::new()),
+            visit.client.last_deploys(),
+            visit.client.updates(&last_checks),
         )?;
 
         // A new deployment changes the colour of no other.
@@ -139,9 +139,7 @@ impl<'a> Overview<'a> {
         let worst = visit.list_problems().find(|problem| problem.recovered_at.is_none());
 
         html! {
-            @if visit.problems.is_none() {
-                p.verdict.idle { "This node is too old to report problems. Upgrade it." }
-            } @else if let Some(problem) = worst {
+            @if let Some(problem) = worst {
                 a.verdict.(tone.class()) href=(link_incident(problem)) {
                     span {
                         b { (problem.title) }

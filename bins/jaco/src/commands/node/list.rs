@@ -6,13 +6,14 @@ use jaco_client::{Client, NodeLoad, NodeSummary};
 use jaco_model::model::{EdgeStatus, Node, NodeCondition};
 
 use crate::{
+    client_hint::client_hint,
     error::Error,
     output::{
         Output,
         style::{bytes, span, version},
         table::{Field, Table},
     },
-    resources::edge::name_role,
+    resources::{edge::name_role, warn_if_failed},
 };
 
 /// Prints all nodes.
@@ -21,7 +22,14 @@ use crate::{
 /// `cluster_uninitialized`.
 pub async fn run(client: &Client, out: &mut Output) -> Result<(), Error> {
     let nodes = client.nodes().await?;
-    let edge = client.edge_status().await?;
+    // This list must work with nodes of any version, because it shows which ones to upgrade.
+    let edge = client.edge_status().await;
+    let hint = edge.as_ref().err().and_then(client_hint).map(str::to_owned);
+    let edge = warn_if_failed("the witnesses", edge, out);
+    if let Some(hint) = hint {
+        out.hint(&hint);
+    }
+
     out.result(&nodes, |out| {
         let table = table(&nodes, &edge).render(out);
         out.text(&table)

@@ -2,14 +2,14 @@
 
 use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
 
-use jaco_client::{Client, Error, ErrorCode};
+use jaco_client::{Client, Error};
 use jaco_model::model::{
     CopyRole, NodeName, VolumeCopy, VolumeDetails, VolumeExposure, VolumeKind, VolumeRef,
 };
 
 use crate::{
     output::{Output, Printable, style, table::one_line},
-    resources::{exposure::describe_loss, volumes::format_users},
+    resources::{exposure::describe_loss, volumes::format_users, warn_if_failed},
 };
 
 /// Time limit for each request. Operators remove nodes that are down, so the list must not wait for
@@ -37,8 +37,8 @@ pub(super) async fn warn_about_volumes(
 
     // Measuring needs the node. If it does not respond, the volumes are listed without sizes.
     let volumes = list(node, true, client).await.unwrap_or(recorded);
-    // Nodes before 0.1.3 cannot tell what would be lost.
-    let exposure = limit_time(client.exposure()).await.unwrap_or_default();
+    let exposure = limit_time(client.exposure()).await;
+    let exposure = warn_if_failed("the data that would be lost", exposure, out);
 
     let noun = if volumes.len() == 1 { "volume" } else { "volumes" };
     let mut text = format!("{node} has {} {noun}:\n", volumes.len());
@@ -118,9 +118,7 @@ async fn list_or_warn(
 /// Returns the warning for a list that has failed, unless it needs none.
 fn describe_failure(subject: &str, error: &Error) -> Option<String> {
     // The request that follows reports an unreachable cluster.
-    let is_unreachable = matches!(error, Error::Connect { .. } | Error::NoServer { .. });
-    let is_too_old = error.code() == Some(ErrorCode::VersionMismatch);
-    if is_unreachable || is_too_old {
+    if matches!(error, Error::Connect { .. } | Error::NoServer { .. }) {
         return None;
     }
     Some(format!("cannot list {subject}: {}", one_line(&error.to_string())))

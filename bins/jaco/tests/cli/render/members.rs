@@ -194,3 +194,15 @@ async fn a_mesh_key_is_rotated() {
     insta::assert_snapshot!("rotate_mesh_key_off", jaco(&fake, &rotate).await);
     assert_eq!(fake.calls()[0], "rotate mesh key node-b");
 }
+
+#[tokio::test]
+async fn the_nodes_of_an_old_cluster_are_listed_with_the_way_to_upgrade() {
+    let fake = two();
+    let unknown_call = ApiError::new(ErrorCode::VersionMismatch, "this node has no such method");
+    fake.edit_monitoring(|tables| tables.edge_refusal = Some(unknown_call));
+
+    let text = jaco(&fake, &["node", "list"]).await;
+
+    assert!(super::stdout(&text).contains("node-a"), "{text}");
+    assert!(text.contains("those before 0.1.3 to 0.1.3 first"), "{text}");
+}

@@ -17,7 +17,10 @@ async fn problems_explanations_history_and_targets_are_plain_text() {
             cause: "exited with code 1\nRun: something else".into(),
             since: u64::MAX,
             last_output: vec!["starting".into(), "\u{1b}[2Jdenied".into()],
-            command: "jaco logs shop/web".into(),
+            remedies: vec![pb::Remedy {
+                command: "jaco logs shop/web".into(),
+                ..Default::default()
+            }],
             ..Default::default()
         });
         t.explanations.push(pb::Explanation {

@@ -150,12 +150,12 @@ async fn removing_or_force_draining_a_node_lists_its_volumes_first() {
 
 #[tokio::test]
 async fn a_node_is_removed_even_if_its_volumes_cannot_be_listed() {
-    for (code, warns) in [(ErrorCode::VersionMismatch, false), (ErrorCode::NodeUnreachable, true)] {
+    for code in [ErrorCode::VersionMismatch, ErrorCode::NodeUnreachable] {
         let fake = shop_with_volumes();
         fake.refuse(ApiError::new(code, "no list"));
         let text = jaco(&fake, &["node", "remove", "node-b", "--force"]).await;
         assert_eq!(stdout(&text), "node-b is being removed\n");
-        assert_eq!(text.contains("cannot list the volumes of node-b"), warns, "{text}");
+        assert!(text.contains("cannot list the volumes of node-b"), "{text}");
     }
 }
 
