@@ -323,12 +323,16 @@ impl Client {
     /// Deletes a deployment. Its volumes go to the [trash](Self::trash) if `volumes` is set, and otherwise stay.
     ///
     /// # Errors
-    /// `deployment_not_found`.
+    /// `deployment_not_found`, or `version_mismatch` with `volumes` if the cluster has no trash.
     pub async fn delete(
         &self,
         deployment: &DeploymentName,
         volumes: bool,
     ) -> Result<Deleted, Error> {
+        if volumes {
+            self.require_trash().await?;
+        }
+
         let request = pb::DeleteRequest {
             deployment: deployment.to_string(),
             volumes,

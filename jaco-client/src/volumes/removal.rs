@@ -24,8 +24,10 @@ impl VolumeHandle {
     /// Nodes that are down remove it later.
     ///
     /// # Errors
-    /// `conflict` with the reason why it is needed.
+    /// `conflict` with the reason why it is needed, or `version_mismatch` if the cluster has no
+    /// trash.
     pub async fn remove(&self, options: &RemoveVolumeOptions) -> Result<(), Error> {
+        self.client.require_trash().await?;
         self.client.send_removal(self.id.as_str(), options).await
     }
 
@@ -67,6 +69,7 @@ impl Client {
             return Err(ApiError::from_subcode(ErrorSubcode::CopyNotFound, message).into());
         }
 
+        self.require_trash().await?;
         self.send_removal(id.as_str(), &RemoveVolumeOptions::new()).await
     }
 

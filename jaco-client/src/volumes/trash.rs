@@ -29,6 +29,12 @@ impl Client {
         decode_all(response.copies)
     }
 
+    /// Fails if data that is meant for the trash would be deleted for good.
+    pub(crate) async fn require_trash(&self) -> Result<(), Error> {
+        self.refuse_old_cluster("there is no trash, and only a purge (`--purge`) deletes data")
+            .await
+    }
+
     /// Deletes a deployment with its volumes **and its trash, for good**. Its backups stay.
     ///
     /// # Errors

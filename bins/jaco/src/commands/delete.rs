@@ -47,12 +47,12 @@ struct DeletionReport<'a> {
 /// Deletes the deployment. With `--wait`, waits until it is gone.
 ///
 /// # Errors
-/// `deployment_not_found`.
+/// `deployment_not_found`, or `version_mismatch` if the volumes cannot go to a trash.
 pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
     // The deletion removes the records of external volumes. The list is only for a notice, so its failure is no error.
     let mut volumes = client.volume_details(false).await.unwrap_or_default();
     volumes.retain(|volume| volume.summary.deployment == args.deployment);
-    let uses_trash = uses_trash(args, client).await;
+    let uses_trash = uses_trash(args, client).await?;
     let deleted = if args.purge {
         client.purge(&args.deployment).await?
     } else {
@@ -120,14 +120,14 @@ pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result
     }
 }
 
-/// Returns whether the volumes will go to the trash. Previews have none, and neither has 0.1.2.
-async fn uses_trash(args: &DeleteArgs, client: &Client) -> bool {
-    if !args.volumes || args.purge || client.trash().await.is_err() {
-        return false;
+/// Returns whether the volumes will go to the trash. Previews have none.
+async fn uses_trash(args: &DeleteArgs, client: &Client) -> Result<bool, Error> {
+    if !args.volumes || args.purge {
+        return Ok(false);
     }
-    // In doubt, the notice must not promise that the data can be brought back.
-    let Ok(deploys) = client.last_deploys().await else { return false };
-    !deploys.iter().any(|own| own.deployment == args.deployment && own.preview_of.is_some())
+    let deploys = client.last_deploys().await?;
+    let deploy = deploys.iter().find(|deploy| deploy.deployment == args.deployment);
+    Ok(deploy.is_none_or(|deploy| deploy.preview_of.is_none()))
 }
 
 /// Returns the name under which a notice shows a volume that the deletion concerns.

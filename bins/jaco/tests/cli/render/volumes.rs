@@ -193,6 +193,34 @@ async fn delete_says_which_volumes_it_leaves() {
 }
 
 #[tokio::test]
+async fn without_a_trash_only_a_purge_deletes_data() {
+    for code in [ErrorCode::VersionMismatch, ErrorCode::Internal] {
+        for command in ["delete shop --volumes", "volume remove shop/data"] {
+            let fake = shop_with_volumes();
+            fake.edit_transfers(|tables| tables.trash_refusal = Some(ApiError::new(code, "no")));
+            let has_deleted = || {
+                let is_deletion =
+                    |call: &String| call.contains("delete") || call.contains("remove");
+                fake.calls().iter().any(is_deletion)
+            };
+            let mut words = Vec::from_iter(command.split(' '));
+
+            let refusal = jaco(&fake, &words).await;
+            assert!(!has_deleted(), "{command}: {refusal}");
+            assert_eq!(
+                refusal.contains("--purge"),
+                code == ErrorCode::VersionMismatch,
+                "{refusal}"
+            );
+
+            words.push("--purge");
+            let purged = jaco(&fake, &words).await;
+            assert!(has_deleted(), "{command}: {purged}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn delete_promises_no_trash_for_a_network_volume() {
     let fake = shop();
     let share = pb::VolumeSummary { kind: "network".into(), ..volume("data", &["shop/db"]) };
