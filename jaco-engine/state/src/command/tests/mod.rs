@@ -8,6 +8,7 @@ mod files;
 mod membership;
 mod properties;
 mod reconcile;
+mod released;
 mod report;
 mod rollout;
 mod subnet;
