@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use jaco_raft::raft;
-use jaco_state::seal::Keyring;
+use jaco_state::{seal::Keyring, version_gate::OutdatedMembers};
 
 use super::{data_dir::DataDirectory, error::NodeError};
 
@@ -12,14 +12,23 @@ use super::{data_dir::DataDirectory, error::NodeError};
 ///
 /// # Errors
 /// [`NodeError`] names the first file with content that this version does not know, or that cannot be read.
+/// [`NodeError::OutdatedMembers`] if other members are too old to work with this version.
 pub fn check_data(data_dir: &Path) -> Result<(), NodeError> {
     let directory = DataDirectory::of_running(data_dir);
-    directory.member()?;
+    let member = directory.member()?;
     if directory.keys().is_dir() {
         Keyring::load_existing(&directory.keys())?;
     }
-    if directory.raft().is_dir() {
-        raft::check_running(&directory.raft()).map_err(NodeError::Unreadable)?;
+    if !directory.raft().is_dir() {
+        return Ok(());
     }
-    Ok(())
+
+    let state = raft::read_running_state(&directory.raft()).map_err(NodeError::Unreadable)?;
+    // This node stops being outdated with the upgrade, so a single node may skip releases.
+    match member.and_then(|member| OutdatedMembers::find_before_upgrade(&state, member.node)) {
+        Some(members) => {
+            Err(NodeError::OutdatedMembers { cause: members.to_string(), advice: members.advise() })
+        }
+        None => Ok(()),
+    }
 }

@@ -94,6 +94,14 @@ pub enum NodeError {
     /// This version cannot read the raft log of another one.
     #[error("this version of JACO cannot read the data of the node")]
     Unreadable(#[source] jaco_raft::raft::RaftError),
+    /// Other members of the cluster are too old for a rolling upgrade to this version.
+    #[error("cannot upgrade this node yet: {cause}; {advice}")]
+    OutdatedMembers {
+        /// The members, with their versions.
+        cause: String,
+        /// What the operator must do first.
+        advice: String,
+    },
     /// Raft cannot be started.
     #[error("cannot start raft")]
     Raft(#[source] jaco_raft::raft::RaftError),

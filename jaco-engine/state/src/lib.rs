@@ -15,3 +15,4 @@ pub mod summary;
 pub mod testing;
 pub mod traffic;
 pub mod updates;
+pub mod version_gate;

@@ -15,6 +15,7 @@ mod members;
 mod meshing;
 mod metrics;
 mod monitoring;
+mod outdated_members;
 mod ports;
 mod proving;
 mod pruning;

@@ -40,16 +40,14 @@ async fn a_held_node_can_return_to_the_version_before_until_its_upgrade_is_finis
     assert!(!request.exists(), "it could be carried out much later");
     let client = node.client();
     wait_until_held(&client, Some("0.1.0")).await;
-    // Version 0.1.0 could not read this setting.
-    let refused = client.set_setting("backup_schedule", "@daily").await;
+    let refused = client.set_setting("revision_retention", "7").await;
     assert_eq!(code(refused), ErrorCode::VersionMismatch);
 
     let finished = client.finish_upgrade(node.name()).await.unwrap();
     assert_eq!(finished.version.held, None);
     assert!(!held.exists());
     wait_until_held(&client, None).await;
-    let accepted = client.set_setting("backup_schedule", "@daily").await;
-    assert_eq!(code(accepted), ErrorCode::RecoveryKeyMissing, "the setting is known");
+    client.set_setting("revision_retention", "7").await.unwrap();
     node.shutdown().await.unwrap();
 }
 

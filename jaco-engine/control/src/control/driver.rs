@@ -2,6 +2,8 @@
 //!
 //! In: a [`Task`] and the newest state. Out: passes of the task, never two at a time. A wake carries no data. A burst
 //! of changes leads to one pass, after 20 ms of quiet and after 100 ms at the latest.
+//!
+//! While a member is outdated, the version gate would refuse what most tasks propose, so they pause.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,7 +14,7 @@ use jaco_raft::{
     retry::Backoff,
     watch::{Closed, StateWatch},
 };
-use jaco_state::state::State;
+use jaco_state::{state::State, version_gate::OutdatedMembers};
 use tokio::{
     sync::watch,
     time::{Instant, timeout_at},
@@ -30,6 +32,10 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
 pub(super) trait Task: Send + 'static {
     /// Returns its name in `jaco node inspect`.
     fn name(&self) -> &'static str;
+    /// Returns whether it keeps running while a member is outdated.
+    fn runs_with_outdated_members(&self) -> bool {
+        false
+    }
     /// Does everything that is due in this state. Returns the time at which the next pass is due without a change.
     ///
     /// # Errors
@@ -46,7 +52,7 @@ pub struct TaskStatus {
     pub passes: u64,
     /// Start of the last pass.
     pub last_pass: Option<Timestamp>,
-    /// The error of the last pass, if it failed.
+    /// The error of the last pass if it failed, or the reason why the task is paused.
     pub error: Option<ApiError>,
     /// Number of failed passes in a row.
     pub failures: u32,
@@ -69,11 +75,23 @@ pub(super) async fn drive(
         if !std::mem::take(&mut first) && wait_for_wake(&mut state, &*clock, due).await.is_err() {
             return;
         }
+        let newest = state.newest();
+        if !task.runs_with_outdated_members()
+            && let Some(members) = OutdatedMembers::find(&newest)
+        {
+            due = None;
+            status.send_modify(|status| {
+                status.error = Some(members.into());
+                status.due = None;
+            });
+            continue;
+        }
+
         status.send_modify(|s| {
             s.passes += 1;
             s.last_pass = Some(clock.now());
         });
-        let result = task.pass(state.newest()).await;
+        let result = task.pass(newest).await;
         status.send_modify(|s| record_result(s, &result));
         match result {
             Ok(next) => {

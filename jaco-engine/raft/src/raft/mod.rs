@@ -39,7 +39,7 @@ pub use handle::Raft;
 pub use options::{RaftOptions, RaftTiming};
 pub use peer_requests::{NoPeerRequests, PeerAnswer, PeerQuery, PeerRequestHandler};
 pub use replay::read_stopped;
-pub use running::check_running;
+pub use running::read_running_state;
 pub use seed::seed;
 pub use server::{Identify, PeerServer};
 pub use service::PeerService;

@@ -62,7 +62,7 @@ pub(crate) fn apply_rest(state: &State, storage: &dyn RaftStorage) -> Result<Sta
     entries.iter().try_fold(state.clone(), |state, entry| apply(&state, entry))
 }
 
-fn apply(state: &State, record: &Record) -> Result<State, RaftError> {
+pub(super) fn apply(state: &State, record: &Record) -> Result<State, RaftError> {
     let index = record.index;
     match format::read_entry(record)?.payload {
         EntryPayload::Normal(proposal) => {

@@ -1,31 +1,30 @@
-//! Checks that this version can read the raft log of a node that another version runs.
+//! Reads the state of a node that another version runs.
 //!
-//! In: the log directory. Out: nothing, or the first thing that this version does not know. The log is not applied,
-//! because its last entries may still be replaced.
+//! In: the log directory. Out: the state after the last entry, or the first thing that this version
+//! does not know. The last entries may still be replaced, so nothing may act on that state.
 
 use std::{path::Path, sync::Arc};
 
-use jaco_state::{command, state::snapshot};
-use openraft::EntryPayload;
+use jaco_state::state::{State, snapshot};
 
-use super::{error::RaftError, format, storage::read_running};
+use super::{error::RaftError, format, replay, storage::read_running};
 
-/// Reads the snapshot and the entries of a node that runs. Changes nothing.
-pub fn check_running(directory: &Path) -> Result<(), RaftError> {
+/// Reads the snapshot of a node that runs, and applies its entries. Changes nothing.
+pub fn read_running_state(directory: &Path) -> Result<State, RaftError> {
     let log = read_running(directory).map_err(Arc::new)?;
-    let mut applied = 0;
+    let mut state = State::default();
     if let Some(stored) = log.snapshot {
         format::read_meta(&stored.meta)?;
-        applied = snapshot::read(&stored.data)?.index();
+        state = snapshot::read(&stored.data)?;
     }
+
     for record in &log.entries {
-        let entry = format::read_entry(record)?;
-        let EntryPayload::Normal(proposal) = entry.payload else { continue };
-        // The commands before the snapshot are only kept for slow members.
-        if record.index > applied {
-            let index = record.index;
-            command::decode(&proposal.0).map_err(|source| RaftError::Entry { index, source })?;
+        // The entries before the snapshot are only kept for slow members.
+        if record.index <= state.index() {
+            format::read_entry(record)?;
+        } else {
+            state = replay::apply(&state, record)?;
         }
     }
-    Ok(())
+    Ok(state)
 }

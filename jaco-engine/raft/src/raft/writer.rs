@@ -1,4 +1,6 @@
 //! Writes the submitter's commands to the log: proposes them here if this node leads, otherwise at the leader.
+//!
+//! Every command passes the [version gate](version_gate) here.
 
 use std::{
     collections::BTreeSet,
@@ -15,7 +17,10 @@ use jaco_model::{
     error::{ApiError, ErrorCode},
     model::NodeId,
 };
-use jaco_state::command::{self, Envelope};
+use jaco_state::{
+    command::{self, Envelope},
+    version_gate,
+};
 use openraft::{
     async_runtime::WatchReceiver as _,
     errors::{ClientWriteError, RaftError as OpenraftError},
@@ -35,6 +40,7 @@ use super::{
 use crate::{
     clock::Clock,
     submit::{Applied, Failed, LogWriter},
+    watch::StateWatch,
 };
 
 /// Time limit for a call to the leader. The submitter repeats a call that exceeds it.
@@ -47,6 +53,7 @@ pub(super) struct RaftLogWriter {
     pub(super) raft: OpenraftHandle,
     pub(super) network: PeerNetwork,
     pub(super) storage: Arc<dyn RaftStorage>,
+    pub(super) state: StateWatch,
     pub(super) halt: super::machine::Halt,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) request_handler: Arc<dyn PeerRequestHandler>,
@@ -109,7 +116,10 @@ impl RaftLogWriter {
                 .map(|leader| LocalWrite::NotLeader(Some(leader)))
                 .ok_or(error);
         }
-        let proposal = Proposal(command::encode(envelope).into());
+        let entry = command::encode(envelope);
+        self.check_versions(&envelope.command, &entry)?;
+
+        let proposal = Proposal(entry.into());
         match self.raft.client_write(proposal).boxed().await {
             Ok(response) => response.data.applied.map(LocalWrite::Applied).ok_or(Failed::Again),
             Err(OpenraftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
@@ -118,6 +128,19 @@ impl RaftLogWriter {
                 Ok(LocalWrite::NotLeader(leader))
             }
             Err(_) => Err(Failed::Again),
+        }
+    }
+
+    /// Passes an entry through the version gate. Followers do so too before they forward it, because
+    /// the leader may run an earlier version, which has no gate.
+    fn check_versions(&self, command: &command::Command, entry: &[u8]) -> Result<(), Failed> {
+        let state = self.state.newest();
+        match version_gate::check_entry(&state, command, entry) {
+            Ok(()) => Ok(()),
+            Err(_) if version_gate::awaits_own_report(&state, self.network.me) => {
+                Err(Failed::Again)
+            }
+            Err(error) => Err(Failed::ForGood(error)),
         }
     }
 

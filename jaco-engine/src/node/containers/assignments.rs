@@ -10,6 +10,7 @@ use jaco_state::{
     },
     scheduler::standby::Departure,
     state::State,
+    version_gate::postpone_volume_removals,
 };
 use tokio::{sync::watch, task::JoinSet};
 
@@ -111,6 +112,7 @@ pub(crate) async fn sync_assignment(
         }
         let writers = permission.writers.borrow_and_update().clone();
         if let Some(assignment) = next.as_mut() {
+            postpone_volume_removals(&newest, assignment);
             writers.apply(&newest, membership.id, assignment);
             hold_writers(&newest, membership.id, !fencing.is_fenced(), assignment);
             if fencing.is_fenced() {

@@ -17,6 +17,7 @@ use jaco_runtime::{
 use jaco_state::{
     assignment::Documents,
     state::{State, StoredRevision, StoredService},
+    version_gate::{OutdatedMembers, has_outdated_member},
 };
 use tokio::sync::watch;
 
@@ -42,6 +43,9 @@ impl NodeImageCleaner {
 
     /// Removes the images that nothing needs, or only finds them in a dry run. Returns all images.
     pub(crate) async fn prune(&self, dry_run: bool) -> Result<Vec<PrunedImage>, ApiError> {
+        if let Some(members) = OutdatedMembers::find(&self.membership.state.newest()) {
+            return Err(members.into());
+        }
         let images = self.cleaner.prune(self, dry_run).await.map_err(convert_image_error)?;
         images.ok_or_else(|| {
             let message = "this node does not know yet which images the cluster needs";
@@ -57,6 +61,9 @@ impl ImageNeeds for NodeImageCleaner {
             return None;
         }
         let state = self.membership.state.newest();
+        if has_outdated_member(&state) {
+            return None;
+        }
         let mut documents = OpenedDocuments::new(self.membership.keyring.clone());
         documents.project_with(&state, |documents| needed_images(&state, documents))
     }

@@ -63,7 +63,8 @@ impl MembershipController {
     ) -> Result<MemberFile, ApiError> {
         let request = self.signing_request(files)?;
         let (api_addr, raft_addr) = self.node.addresses();
-        let version = self.node.version.reported();
+        // A hold ends with the membership in the former cluster.
+        let version = jaco_model::build::full_version().to_owned();
         let message = pb::EnrolRequest {
             secret: token.secret.to_string(),
             name: self.node.name.to_string(),

@@ -61,7 +61,7 @@ use crate::node::{
     },
     tasks::BackgroundTasks,
     transfers::NodeTransfers,
-    upgrades::audit::follow_upgrades,
+    upgrades::{audit::follow_upgrades, pause::run_unless_outdated},
 };
 
 /// Number of reports that are buffered from the runtime agent.
@@ -172,7 +172,12 @@ impl MemberTasks {
             agent.volume_files(),
             assignments.subscribe(),
         ));
-        background.spawn(Arc::clone(&transfers).run(catching_up.clone()));
+        background.spawn(run_unless_outdated(membership.state.subscribe(), {
+            let transfers = Arc::clone(&transfers);
+            let caught_up = catching_up.clone();
+            move || Arc::clone(&transfers).run(caught_up.clone())
+        }));
+        // Writers must be stopped in time whatever the versions are, so this task never pauses.
         background.spawn(
             Arc::clone(&transfers).keep_standby(catching_up.clone(), node.departure.clone()),
         );
@@ -184,7 +189,11 @@ impl MemberTasks {
             contents: Arc::clone(&node.dependencies.contents),
         });
         node.dependencies.volumes.send_replace(Arc::downgrade(&volumes));
-        background.spawn(volumes.keep_records(catching_up.clone(), assignments.subscribe()));
+        background.spawn(run_unless_outdated(membership.state.subscribe(), {
+            let caught_up = catching_up.clone();
+            let assigned = assignments.subscribe();
+            move || Arc::clone(&volumes).keep_records(caught_up.clone(), assigned.clone())
+        }));
         background.spawn(report_caught_up(m(), caught_up));
         background.spawn(guide_starts(m(), agent.offline(), catching_up.clone(), dependencies));
         background.spawn(sync_data_keys(m()));

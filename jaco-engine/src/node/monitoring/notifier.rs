@@ -8,6 +8,7 @@ use jaco_raft::{clock::Clock, retry::Backoff};
 use jaco_state::{
     command::UpdateMonitoring,
     state::{State, StoredTarget},
+    version_gate::has_outdated_member,
 };
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
@@ -40,10 +41,11 @@ impl NodeMonitoring {
 
         loop {
             let targets = Vec::from_iter(states.newest().monitoring().targets.keys().cloned());
-            let is_leader = is_leader(&membership);
+            // A delivery that cannot be recorded would be repeated forever.
+            let may_send = is_leader(&membership) && !has_outdated_member(&states.newest());
 
-            deliveries.retain(|name, _| is_leader && targets.contains(name));
-            for name in targets.iter().filter(|_| is_leader) {
+            deliveries.retain(|name, _| may_send && targets.contains(name));
+            for name in targets.iter().filter(|_| may_send) {
                 deliveries.entry(name.clone()).or_insert_with(|| {
                     let delivery = TargetDelivery {
                         monitoring: Arc::clone(&self),

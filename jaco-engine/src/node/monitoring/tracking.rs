@@ -9,6 +9,7 @@ use jaco_control::{
 use jaco_state::{
     command::{ProblemChange, UpdateMonitoring},
     summary::problems::ProblemTracker,
+    version_gate::has_outdated_member,
 };
 use tokio::time::{Instant, sleep, timeout};
 
@@ -73,7 +74,7 @@ pub(in crate::node) async fn track_problems(
         }
         let pause = (started.elapsed() * PAUSE_FACTOR).min(CHECK_INTERVAL);
 
-        if is_leader {
+        if is_leader && !has_outdated_member(&state) {
             changes.extend(sessions.observations().judge(&state, now));
             for change in &mut changes {
                 if let ProblemChange::Announce(problem) | ProblemChange::Correct(problem) = change {

@@ -11,6 +11,7 @@
 //! | `mode.json` | the daemon | whether an operator has paused or aborted the upgrade of the cluster |
 
 pub(crate) mod audit;
+pub(crate) mod pause;
 mod record;
 pub(crate) mod version;
 

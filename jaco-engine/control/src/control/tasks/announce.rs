@@ -34,6 +34,10 @@ impl Task for Announce {
         "announce"
     }
 
+    fn runs_with_outdated_members(&self) -> bool {
+        true
+    }
+
     async fn pass(&mut self, state: Arc<State>) -> Result<Option<Timestamp>, ApiError> {
         if self.done || state.cluster().is_none() {
             return Ok(None);

@@ -115,6 +115,10 @@ impl Task for Liveness {
         "liveness"
     }
 
+    fn runs_with_outdated_members(&self) -> bool {
+        true
+    }
+
     async fn pass(&mut self, state: Arc<State>) -> Result<Option<Timestamp>, ApiError> {
         self.sessions.keep(|node| state.node(node).is_some());
         let now = Instant::now();

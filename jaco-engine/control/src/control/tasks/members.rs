@@ -23,6 +23,7 @@ use jaco_state::{
     edge::explain_remaining_traffic,
     scheduler::{self, standby::owes_final_update},
     state::State,
+    version_gate::plan_removals,
 };
 use tokio::time::Instant;
 
@@ -166,6 +167,10 @@ impl Task for MembersTask {
         "members"
     }
 
+    fn runs_with_outdated_members(&self) -> bool {
+        true
+    }
+
     async fn pass(&mut self, state: Arc<State>) -> Result<Option<Timestamp>, ApiError> {
         // The status already shows the new voters, so the decision below would leave a change unfinished.
         self.group.finish_voter_change().await?;
@@ -174,6 +179,9 @@ impl Task for MembersTask {
         let busy = change.is_some();
         if let Some(change) = change {
             self.carry_out(change).await?;
+        }
+        for batch in plan_removals(&state) {
+            self.propose.propose(None, Command::Reconcile(batch)).await?;
         }
         Ok((busy || self.is_changing(&state)).then(|| self.clock.now().after(POLL_INTERVAL)))
     }

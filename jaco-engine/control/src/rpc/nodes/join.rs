@@ -14,7 +14,10 @@ use jaco_model::{
     pb::{self, join_server},
 };
 use jaco_raft::{clock::Clock, enrol, pki::token_digest, raft::Admits};
-use jaco_state::command::{AdmitNode, Command, Outcome};
+use jaco_state::{
+    command::{AdmitNode, Command, Outcome},
+    state::State,
+};
 use tonic::{Request, Response, Status};
 
 use crate::{
@@ -80,6 +83,15 @@ fn advise_repetition(error: ApiError) -> ApiError {
     error.with("hint", hint)
 }
 
+/// Keeps the names and versions of the members from a caller without a join token. The version
+/// gate refuses a node before the state machine has looked at its token.
+fn hide_versions(error: ApiError, state: &State, token: &Digest) -> ApiError {
+    if error.code == ErrorCode::VersionMismatch && state.join_token(token).is_none() {
+        return ApiError::new(ErrorCode::JoinTokenInvalid, "unknown join token");
+    }
+    error
+}
+
 async fn admit(
     membership: &Membership,
     clock: &dyn Clock,
@@ -95,6 +107,7 @@ async fn admit(
     let actor = Actor::system(Some(membership.name.clone()));
     let request_id = format!("join/{token}/{key}");
     let outcome = membership.submitter.submit(actor, Some(request_id), command).await;
+    let outcome = outcome.map_err(|error| hide_versions(error, &membership.state.newest(), &token));
     let Outcome::Admitted { node: id } = outcome.map_err(advise_repetition)? else {
         return Err(ApiError::new(ErrorCode::Internal, "unexpected outcome of the admission"));
     };

@@ -125,6 +125,7 @@ impl Raft {
             raft: group.clone(),
             network: network.clone(),
             storage: storage.clone(),
+            state: state.clone(),
             halt,
             clock: clock.clone(),
             request_handler: request_handler.clone(),
