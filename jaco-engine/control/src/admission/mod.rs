@@ -85,7 +85,7 @@ pub(crate) use volumes::restore::RestoreSelection;
 pub(crate) use volumes::transfer_options::check_transfer_options;
 pub(crate) use volumes::transfer_review::review_transfer;
 pub(crate) use volumes::transfers::{
-    NodeOption, TransferPlanner, find_copied, permit_volumes, remove_copy,
+    NodeOption, PlannedTransfer, TransferPlanner, find_copied, permit_volumes, remove_copy,
 };
 pub(crate) use volumes::trash::{list_trash, permit_purge, purge_volume};
 pub(crate) use volumes::writers::data_warnings;

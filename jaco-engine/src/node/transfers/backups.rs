@@ -11,11 +11,14 @@ use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         BackedUpVolume, BackupChange, BackupRecipient, DeploymentName, Feature, VolumeBackup,
-        VolumeRef, VolumeTransfer, transferred_volume_name,
+        VolumeRef, transferred_volume_name,
     },
     sync::LockExt as _,
 };
-use jaco_state::{command::TransferEvent, state::State};
+use jaco_state::{
+    command::TransferEvent,
+    state::{State, Transfer},
+};
 use jaco_volumes::{
     CopyError, Mirror, MirrorSelection,
     backup::{Repository, RepositoryWriter, SnapshotMark},
@@ -80,11 +83,7 @@ fn name_in_backup(volume: &VolumeRef, content: BackupContent) -> String {
 
 /// Describes the backup that a transfer is about to write. Its volumes are sorted by their paths,
 /// which are unique file names.
-fn describe_backup(
-    state: &State,
-    transfer: &VolumeTransfer,
-    content: BackupContent,
-) -> VolumeBackup {
+fn describe_backup(state: &State, transfer: &Transfer, content: BackupContent) -> VolumeBackup {
     let mut by_path = BTreeMap::new();
     for volume in state.archived_volumes(transfer) {
         let mut path = name_in_backup(volume, content);
@@ -103,7 +102,8 @@ fn describe_backup(
     backup.images = state.list_writing_images(&transfer.volumes, &transfer.from);
 
     if state.supports(Feature::DataLineage) {
-        backup.is_manual = transfer.is_manual;
+        backup.is_manual =
+            transfer.operation.as_backup().is_some_and(|operation| operation.is_manual);
         backup.sequence = Some(state.index());
         for BackedUpVolume { volume, .. } in &backup.volumes {
             let lineage = match state.copy(&transfer.copy) {
@@ -265,7 +265,7 @@ impl NodeTransfers {
     /// Writes the backup of a transfer, and returns the report.
     pub(super) async fn archive(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         content: BackupContent,
     ) -> Result<TransferEvent, TransferError> {
         self.require_recovery_key()?;
@@ -295,11 +295,7 @@ impl NodeTransfers {
     }
 
     /// Says why this node could not restore a backup, so that nobody learns it in an emergency.
-    fn find_restore_obstacle(
-        &self,
-        transfer: &VolumeTransfer,
-        backup: &VolumeBackup,
-    ) -> Option<String> {
+    fn find_restore_obstacle(&self, transfer: &Transfer, backup: &VolumeBackup) -> Option<String> {
         let check = |own: &BackedUpVolume| self.check_partial_mounts(transfer, &own.volume);
         let refusal = backup.volumes.iter().try_for_each(check).err()?;
         Some(format!("a restore would fail: {}", refusal.message()))
@@ -308,7 +304,7 @@ impl NodeTransfers {
     /// Gathers what a backup needs from the state, and waits for the turn at its repository.
     async fn prepare_backup(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         content: BackupContent,
     ) -> Result<BackupJob, TransferError> {
         let state = self.state();

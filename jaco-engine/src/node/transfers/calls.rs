@@ -13,8 +13,9 @@ use jaco_control::{
 };
 use jaco_model::{
     error::ApiError,
-    model::{BackupChange, TransferKind, VolumeBackup, VolumeBackupList, VolumeTransfer},
+    model::{BackupChange, VolumeBackup, VolumeBackupList},
 };
+use jaco_state::state::{Transfer, TransferOperation};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -25,13 +26,13 @@ use super::{
 
 #[async_trait]
 impl VolumeData for NodeTransfers {
-    async fn measure(&self, planned: &VolumeTransfer) -> Result<TransferEstimate, ApiError> {
+    async fn measure(&self, planned: &Transfer) -> Result<TransferEstimate, ApiError> {
         Ok(self.check_as_source(planned).await?)
     }
 
-    async fn check_target(&self, planned: &VolumeTransfer) -> Result<(), ApiError> {
+    async fn check_target(&self, planned: &Transfer) -> Result<(), ApiError> {
         // A rollback with data stops its services before its transfers begin.
-        if planned.kind == TransferKind::Restore && planned.source_copy.is_some() {
+        if matches!(planned.operation, TransferOperation::Reinstate { .. }) {
             return Ok(self.check_copy(planned).await?);
         }
         Ok(self.check_as_target(planned).await?)

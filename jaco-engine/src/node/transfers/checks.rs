@@ -6,17 +6,16 @@ use jaco_control::rpc::TransferEstimate;
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
-        ContainerSpec, FILE_VOLUME_PREFIX, MountSource, Span, TransferPhase, VolumeRef,
-        VolumeTransfer, path_below, transferred_volume_name, volume_location,
+        ContainerSpec, FILE_VOLUME_PREFIX, MountSource, Span, TransferPhase, VolumeRef, path_below,
+        transferred_volume_name, volume_location,
     },
 };
+use jaco_state::state::{Transfer, TransferOperation};
 use jaco_volumes::TreeSize;
 
 use super::{
-    NodeTransfers,
-    error::TransferError,
-    files::FileWorker,
-    operation::{SpaceNeed, TransferOperation},
+    NodeTransfers, error::TransferError, files::FileWorker, needs::SpaceNeed,
+    restore_plan::RestorePlan,
 };
 use crate::node::containers::documents::OpenedDocuments;
 
@@ -28,15 +27,12 @@ const RESTART_SECONDS: u64 = 3;
 const BYTES_PER_SECOND: u64 = 500 << 20;
 const FILES_PER_SECOND: u64 = 50_000;
 
-fn estimate(
-    planned: &VolumeTransfer,
-    operation: &TransferOperation,
-    size: &TreeSize,
-) -> TransferEstimate {
+fn estimate(planned: &Transfer, size: &TreeSize) -> TransferEstimate {
     let mut seconds = 0;
     if !planned.services.is_empty() {
         seconds += RESTART_SECONDS;
-        if operation.keeps_services_stopped() {
+        // Only the services of a move stay stopped while the last pass is sent.
+        if planned.operation.is_move() {
             seconds += size.active_bytes / BYTES_PER_SECOND + size.files / FILES_PER_SECOND;
         }
     }
@@ -64,18 +60,17 @@ impl NodeTransfers {
     /// Checks that this node can be the source of a transfer, and estimates the transfer's cost.
     pub(super) async fn check_as_source(
         &self,
-        planned: &VolumeTransfer,
+        planned: &Transfer,
     ) -> Result<TransferEstimate, TransferError> {
-        let operation = TransferOperation::from_row(planned)?;
         let store = self.open_store().await?;
 
-        let Some(origin) = operation.origin() else {
+        let Some(origin) = planned.origin() else {
             // There is nothing to measure, but a foreign writer could not be stopped later.
             self.list_writers(&planned.volumes).await?;
             return Ok(TransferEstimate::default());
         };
         self.check_writers(&planned.volumes, &origin).await?;
-        if operation == TransferOperation::Move {
+        if planned.operation.is_move() {
             self.refuse_bound(&planned.volumes).await?;
         }
 
@@ -84,14 +79,11 @@ impl NodeTransfers {
         let worker = FileWorker::start(&self.api.node).await?;
         let size =
             worker.run(move |()| jaco_volumes::measure(roots, &store, MEASURE_TIMEOUT)).await?;
-        Ok(estimate(planned, &operation, &size))
+        Ok(estimate(planned, &size))
     }
 
     /// Checks that this node can copy volumes to its own disk.
-    pub(super) async fn check_local_copy(
-        &self,
-        transfer: &VolumeTransfer,
-    ) -> Result<(), TransferError> {
+    pub(super) async fn check_local_copy(&self, transfer: &Transfer) -> Result<(), TransferError> {
         let mut measured = transfer.clone();
         measured.total_bytes = self.check_as_source(transfer).await?.total_bytes;
         self.check_as_target(&measured).await
@@ -114,25 +106,27 @@ impl NodeTransfers {
     }
 
     /// Checks that this node can be the target of a transfer.
-    pub(super) async fn check_as_target(
-        &self,
-        planned: &VolumeTransfer,
-    ) -> Result<(), TransferError> {
-        let operation = TransferOperation::from_row(planned)?;
+    pub(super) async fn check_as_target(&self, planned: &Transfer) -> Result<(), TransferError> {
         let store = self.open_store().await?;
 
-        if operation.writes_backup() {
+        if planned.operation.writes_backup() {
             self.require_recovery_key()?;
             self.open_target(&self.name_target())?;
         }
-        self.check_space(planned, &operation, &store).await?;
-        if let TransferOperation::Restore(plan) = &operation {
+        let restore = match &planned.operation {
+            TransferOperation::Restore(restore) => {
+                Some(RestorePlan::new(restore, &planned.volumes)?)
+            }
+            _ => None,
+        };
+        self.check_space(planned, restore.as_ref(), &store).await?;
+        if let Some(plan) = &restore {
             self.check_dumps(plan).await?;
         }
 
         // Whether the replaced data is missing decides what becomes of its copies.
-        self.examine_named(operation.list_installed(&planned.volumes)).await?;
-        for volume in operation.list_installed(&planned.volumes) {
+        self.examine_named(planned.installed_volumes()).await?;
+        for volume in planned.installed_volumes() {
             self.check_name(volume).await?;
             self.check_partial_mounts(planned, volume)?;
         }
@@ -150,15 +144,15 @@ impl NodeTransfers {
 
     async fn check_space(
         &self,
-        planned: &VolumeTransfer,
-        operation: &TransferOperation,
+        planned: &Transfer,
+        restore: Option<&RestorePlan>,
         store: &Path,
     ) -> Result<(), TransferError> {
         let node = &self.api.node;
         let usable = jaco_volumes::usable_bytes(store)
             .map_err(|error| TransferError::from_copy(node, error.into()))?;
 
-        let needs_space = match operation.space_need() {
+        let needs_space = match SpaceNeed::from_operation(&planned.operation) {
             SpaceNeed::Nothing => false,
             SpaceNeed::WholeCopy => true,
             SpaceNeed::UnlessStandingCopy => !self
@@ -171,9 +165,9 @@ impl NodeTransfers {
         }
 
         // The size of a backup includes the holes of sparse files, and each of a file's hard links.
-        let needed_bytes = match operation {
-            TransferOperation::Restore(plan) => self.measure_restore(plan).await?,
-            _ => planned.total_bytes,
+        let needed_bytes = match restore {
+            Some(plan) => self.measure_restore(plan).await?,
+            None => planned.total_bytes,
         };
         if usable > needed_bytes {
             return Ok(());
@@ -222,7 +216,7 @@ impl NodeTransfers {
     /// Refuses a volume of which a service mounts a part, if this node's engine cannot do that.
     pub(super) fn check_partial_mounts(
         &self,
-        planned: &VolumeTransfer,
+        planned: &Transfer,
         volume: &VolumeRef,
     ) -> Result<(), TransferError> {
         if self.runtime.mounts_subpaths() {
@@ -241,7 +235,7 @@ impl NodeTransfers {
     }
 
     /// Returns the containers that will use the data on the target.
-    pub(super) fn list_containers(&self, transfer: &VolumeTransfer) -> Vec<Arc<ContainerSpec>> {
+    pub(super) fn list_containers(&self, transfer: &Transfer) -> Vec<Arc<ContainerSpec>> {
         let state = self.state();
         let mut digests = Vec::new();
         for (deployment, service, planned) in state.services_in_force() {

@@ -4,9 +4,11 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use jaco_model::model::VolumeTransfer;
 use jaco_raft::{retry::Backoff, watch::StateWatch};
-use jaco_state::{command::TransferEvent, state::State};
+use jaco_state::{
+    command::TransferEvent,
+    state::{State, Transfer},
+};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
@@ -61,7 +63,7 @@ impl NodeTransfers {
             own.log.follow(state);
         }
 
-        let is_own = |transfer: &VolumeTransfer| {
+        let is_own = |transfer: &Transfer| {
             !transfer.has_ended() && TransferRole::find(transfer, &self.api.node).is_some()
         };
         drivers.retain(|id, _| state.transfer(id).is_some_and(is_own));
@@ -118,7 +120,7 @@ impl TransferDriver {
     }
 
     /// Returns the current row and its next step, or `None` if this node no longer has a part.
-    fn decide(&mut self) -> Option<(VolumeTransfer, Result<TransferStep, TransferError>)> {
+    fn decide(&mut self) -> Option<(Transfer, Result<TransferStep, TransferError>)> {
         let state = self.states.newest();
         let transfer = state.transfer(&self.id)?;
         let role = TransferRole::find(transfer, &self.node.api.node)?;
@@ -135,7 +137,7 @@ impl TransferDriver {
 
     async fn carry_out(
         &mut self,
-        transfer: &mut VolumeTransfer,
+        transfer: &mut Transfer,
         step: TransferStep,
     ) -> Result<(), TransferError> {
         let node = Arc::clone(&self.node);
@@ -195,7 +197,7 @@ impl TransferDriver {
         node.report(transfer, event).await
     }
 
-    fn find_phase_start(&mut self, transfer: &VolumeTransfer) -> PhaseStart {
+    fn find_phase_start(&mut self, transfer: &Transfer) -> PhaseStart {
         let now = self.started.elapsed();
         let time_in_phase = self.phase_timer.observe(transfer.step, now);
         let seen = self.started + now.saturating_sub(time_in_phase);
@@ -211,7 +213,7 @@ impl TransferDriver {
     }
 
     /// Ends the transfer if the error is reason enough, and pauses before the next decision.
-    async fn handle_failure(&mut self, transfer: &mut VolumeTransfer, error: &TransferError) {
+    async fn handle_failure(&mut self, transfer: &mut Transfer, error: &TransferError) {
         let now = self.started.elapsed();
         let progress = &self.node.progress;
         let position = TransferPosition::new(transfer.step, progress.sent_bytes(&self.id));

@@ -9,7 +9,7 @@ use jaco_model::{
 use jaco_runtime::{container::RuntimeError, reconcile::PauseError};
 use jaco_volumes::CopyError;
 
-use super::operation::MalformedTransfer;
+use super::restore_plan::MalformedRestore;
 use crate::node::containers::api::convert_runtime_error;
 
 /// The reason why a step has failed, with the error that clients see.
@@ -104,8 +104,8 @@ impl From<PauseError> for TransferError {
     }
 }
 
-impl From<MalformedTransfer> for TransferError {
-    fn from(error: MalformedTransfer) -> Self {
+impl From<MalformedRestore> for TransferError {
+    fn from(error: MalformedRestore) -> Self {
         Self::fail(error)
     }
 }
@@ -124,7 +124,7 @@ mod tests {
             (of_copy(CopyError::Mismatch), false),
             (of_copy(CopyError::Io(io::ErrorKind::StorageFull.into())), false),
             (PauseError::Expired.into(), false),
-            (MalformedTransfer::NoBackup.into(), false),
+            (MalformedRestore::NoBackup.into(), false),
         ];
 
         for (error, is_retried) in cases {

@@ -8,7 +8,7 @@ use std::{
 
 use jaco_control::admission::open_definition;
 use jaco_model::model::{
-    Lineage, VolumeRef, VolumeSpec, VolumeTransfer, binds_host_directory, transferred_volume_name,
+    Lineage, VolumeRef, VolumeSpec, binds_host_directory, transferred_volume_name,
 };
 use jaco_runtime::{
     container::{VolumeRequest, label},
@@ -16,7 +16,7 @@ use jaco_runtime::{
 };
 use jaco_state::{
     command::role_of_replaced,
-    state::{State, StorageCondition, is_host_path},
+    state::{State, StorageCondition, Transfer, TransferOperation, is_host_path},
 };
 use jaco_volumes::{CopyError, Mirror};
 
@@ -60,8 +60,8 @@ impl DataExchange {
 
 /// Returns the name of the link to a volume's directory. A copy that outlives its transfer must not
 /// pass that link on to the next one.
-fn name_link(transfer: &VolumeTransfer, root: &str) -> String {
-    if transfer.source_copy.as_ref() == Some(&transfer.copy) {
+fn name_link(transfer: &Transfer, root: &str) -> String {
+    if matches!(transfer.operation, TransferOperation::Reinstate { .. }) {
         format!("{root}.{}.target", transfer.id)
     } else {
         format!("{root}.target")
@@ -73,7 +73,7 @@ impl NodeTransfers {
     /// id of the transfer.
     pub(super) async fn install(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         plan: &InstallPlan,
     ) -> Result<(), TransferError> {
         // Without the store, it is unknown whether an earlier attempt has begun the exchange.
@@ -104,7 +104,7 @@ impl NodeTransfers {
 
     async fn exchange_volumes(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         plan: &InstallPlan,
         store: &Path,
     ) -> Result<(), TransferError> {

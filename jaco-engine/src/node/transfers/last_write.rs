@@ -6,8 +6,8 @@
 
 use std::path::PathBuf;
 
-use jaco_model::model::{Span, VolumeRef, VolumeTransfer};
-use jaco_state::command::TransferEvent;
+use jaco_model::model::{Span, VolumeRef};
+use jaco_state::{command::TransferEvent, state::Transfer};
 use jaco_volumes::{Roots, find_last_write};
 
 use super::{NodeTransfers, error::TransferError, files::FileWorker, store::locate_data_in_copy};
@@ -16,14 +16,16 @@ impl NodeTransfers {
     /// Returns the report of a source that has set its data aside.
     pub(super) async fn describe_retired_data(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
     ) -> Result<TransferEvent, TransferError> {
-        if transfer.assumed_loss.is_none() {
+        if transfer.operation.assumed_loss().is_none() {
             return Ok(TransferEvent::Retired);
         }
 
         let mut roots = Roots::new();
-        for volume in transfer.volumes.iter().filter(|own| !transfer.emptied.contains(own)) {
+        for volume in
+            transfer.volumes.iter().filter(|own| !transfer.operation.emptied().contains(own))
+        {
             if let Some(directory) = self.find_former_data(transfer, volume).await? {
                 roots.insert(roots.len().to_string(), directory);
             }
@@ -62,7 +64,7 @@ impl NodeTransfers {
     /// Returns the directory with the data that a volume had on this node, unless it has vanished.
     async fn find_former_data(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         volume: &VolumeRef,
     ) -> Result<Option<PathBuf>, TransferError> {
         let location = self.find_location(volume);

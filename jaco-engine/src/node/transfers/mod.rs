@@ -23,7 +23,7 @@ mod files;
 mod install;
 mod last_write;
 mod marks;
-mod operation;
+mod needs;
 mod outages;
 mod phase_log;
 mod progress;
@@ -31,6 +31,7 @@ mod receive;
 mod recovery;
 mod remote_store;
 mod repositories;
+mod restore_plan;
 mod retire;
 mod retry;
 mod schedule;
@@ -53,11 +54,11 @@ use std::{
 };
 
 use jaco_control::rpc::{Api, Membership};
-use jaco_model::model::{Actor, Assignment, DeploymentName, VolumeTransfer};
+use jaco_model::model::{Actor, Assignment, DeploymentName};
 use jaco_runtime::{ContainerRuntime, reconcile::VolumeFiles};
 use jaco_state::{
     command::{AdvanceTransfer, Command, Outcome, TransferEvent},
-    state::State,
+    state::{State, Transfer},
 };
 use tokio::sync::watch;
 
@@ -137,7 +138,7 @@ impl NodeTransfers {
     /// report again.
     async fn report(
         &self,
-        transfer: &mut VolumeTransfer,
+        transfer: &mut Transfer,
         event: TransferEvent,
     ) -> Result<(), TransferError> {
         let id = &transfer.id;

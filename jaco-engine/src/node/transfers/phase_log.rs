@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use jaco_model::model::{TransferKind, TransferPhase, VolumeRef, VolumeTransfer};
-use jaco_state::state::State;
+use jaco_model::model::{TransferPhase, VolumeRef};
+use jaco_state::state::{State, Transfer};
 
 use super::error::TransferError;
 
@@ -25,14 +25,14 @@ enum PhaseOutcome {
     Failed,
 }
 
-fn judge_change(before: &VolumeTransfer, after: &VolumeTransfer) -> PhaseOutcome {
+fn judge_change(before: &Transfer, after: &Transfer) -> PhaseOutcome {
     if after.phase == TransferPhase::Failed {
         PhaseOutcome::Failed
     } else if before.has_succeeded() && before.reason != after.reason {
         PhaseOutcome::LostMore
     } else if before.has_succeeded() || !after.has_succeeded() {
         PhaseOutcome::Advanced
-    } else if after.kind == TransferKind::Failover {
+    } else if after.operation.is_failover() {
         PhaseOutcome::FailedOver
     } else {
         PhaseOutcome::Succeeded
@@ -44,9 +44,9 @@ macro_rules! log_transfer {
     ($level:ident, $transfer:expr, $($rest:tt)*) => {
         tracing::$level!(
             transfer = $transfer.id,
-            kind = %$transfer.kind,
+            kind = %$transfer.kind(),
             volumes = VolumeRef::join(&$transfer.volumes),
-            destination = $transfer.destination.as_ref().map(|volume| volume.id.as_str()),
+            destination = $transfer.filled_volumes().first().map(|volume| volume.id.as_str()),
             from = %$transfer.from,
             to = %$transfer.to,
             phase = %$transfer.phase,
@@ -58,7 +58,7 @@ macro_rules! log_transfer {
 /// Logs the normal course of a transfer. Standing copies are updated too often for `info`.
 macro_rules! log_course {
     ($transfer:expr, $($rest:tt)*) => {
-        if $transfer.kind == TransferKind::Copy {
+        if $transfer.operation.is_standing_copy() {
             log_transfer!(debug, $transfer, $($rest)*)
         } else {
             log_transfer!(info, $transfer, $($rest)*)
@@ -69,12 +69,12 @@ macro_rules! log_course {
 /// Logs the phases of one transfer.
 pub(super) struct PhaseLog {
     /// The row when it was last logged.
-    logged: VolumeTransfer,
+    logged: Transfer,
 }
 
 impl PhaseLog {
     /// Logs a transfer that is new, or that a restarted daemon continues.
-    pub(super) fn begin(transfer: &VolumeTransfer) -> Self {
+    pub(super) fn begin(transfer: &Transfer) -> Self {
         log_course!(transfer, "taking part in a transfer");
         Self { logged: transfer.clone() }
     }
@@ -84,7 +84,7 @@ impl PhaseLog {
         let current = match state.transfer(&self.logged.id) {
             Some(row) if row.step == self.logged.step => return,
             Some(row) => row.clone(),
-            None if self.logged.kind == TransferKind::SafetyPoint => {
+            None if self.logged.operation.is_safety_point() => {
                 reconstruct_safety_point(&self.logged, state)
             }
             None => reconstruct_end(&self.logged, state),
@@ -95,7 +95,7 @@ impl PhaseLog {
 }
 
 /// Returns the last row of the update of a standing copy. The state keeps its result in the copy.
-fn reconstruct_end(before: &VolumeTransfer, state: &State) -> VolumeTransfer {
+fn reconstruct_end(before: &Transfer, state: &State) -> Transfer {
     let mut ended = before.clone();
     ended.phase = TransferPhase::Failed;
 
@@ -113,7 +113,7 @@ fn reconstruct_end(before: &VolumeTransfer, state: &State) -> VolumeTransfer {
 }
 
 /// Returns the last row of the transfer for a safety point, which leaves only its copy.
-fn reconstruct_safety_point(before: &VolumeTransfer, state: &State) -> VolumeTransfer {
+fn reconstruct_safety_point(before: &Transfer, state: &State) -> Transfer {
     let mut ended = before.clone();
     if let Some(taken_at) = state.copy(&before.copy).and_then(|copy| copy.taken_at) {
         ended.phase = TransferPhase::Done;
@@ -126,7 +126,7 @@ fn reconstruct_safety_point(before: &VolumeTransfer, state: &State) -> VolumeTra
     ended
 }
 
-fn log_change(before: &VolumeTransfer, after: &VolumeTransfer) {
+fn log_change(before: &Transfer, after: &Transfer) {
     let previous = before.phase.as_str();
     let previous_took = after.changed_at.since(before.changed_at);
     let took = after.changed_at.since(after.started_at);
@@ -163,7 +163,7 @@ pub(super) struct RetryLog {
 
 impl RetryLog {
     /// Logs a failure at the time `now`, after which the step is repeated.
-    pub(super) fn log(&mut self, transfer: &VolumeTransfer, error: &TransferError, now: Duration) {
+    pub(super) fn log(&mut self, transfer: &Transfer, error: &TransferError, now: Duration) {
         if self.count_failure(transfer.step, now) {
             let attempts = self.attempts;
             log_transfer!(warn, transfer, attempts, %error, "retrying a step of a transfer");

@@ -7,18 +7,18 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use jaco_control::rpc::VolumeChunks;
 use jaco_model::{
     error::ErrorCode,
-    model::{Feature, Span, TransferPhase, VolumeRef, VolumeTransfer, transferred_volume_name},
+    model::{Feature, Span, TransferPhase, transferred_volume_name},
 };
-use jaco_state::{command::TransferEvent, state::State};
+use jaco_state::{
+    command::TransferEvent,
+    state::{State, Transfer, TransferOperation},
+};
 use jaco_volumes::{ArchiveOutline, CopyError, Mirror, UnpackOptions};
 use tokio::{sync::mpsc, time::timeout};
 use tokio_util::{io::StreamReader, sync::CancellationToken};
 
 use super::{
-    NodeTransfers,
-    error::TransferError,
-    files::BlockingStream,
-    operation::{ImageNeed, TransferOperation},
+    NodeTransfers, error::TransferError, files::BlockingStream, needs::ImageNeed,
     streams::stream_output,
 };
 
@@ -56,7 +56,7 @@ fn review_archive(
 
 impl NodeTransfers {
     /// Returns a transfer. The caller's state may be newer than this node's.
-    pub(super) async fn find_transfer(&self, id: &str) -> Result<VolumeTransfer, TransferError> {
+    pub(super) async fn find_transfer(&self, id: &str) -> Result<Transfer, TransferError> {
         let catching_up = self.wait_until(|state| state.transfer(id).is_some());
         let _ = timeout(CATCH_UP_TIMEOUT, catching_up).await;
 
@@ -67,11 +67,11 @@ impl NodeTransfers {
     }
 
     /// Returns a transfer once it may fill its copy on this node.
-    pub(super) async fn wait_for_turn(&self, id: &str) -> Result<VolumeTransfer, TransferError> {
+    pub(super) async fn wait_for_turn(&self, id: &str) -> Result<Transfer, TransferError> {
         self.find_transfer(id).await?;
 
         // Both phases lead to `copying`, which the caller may have seen already.
-        let is_early = |transfer: &VolumeTransfer| {
+        let is_early = |transfer: &Transfer| {
             matches!(transfer.phase, TransferPhase::Queued | TransferPhase::Stopped)
         };
         self.wait_until(|state| !state.transfer(id).is_some_and(is_early)).await;
@@ -87,7 +87,7 @@ impl NodeTransfers {
     /// Fills the copy of a transfer from the messages of its source.
     pub(super) async fn receive_copy(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         messages: VolumeChunks,
         responses: mpsc::Sender<Bytes>,
     ) -> Result<(), TransferError> {
@@ -99,18 +99,19 @@ impl NodeTransfers {
     /// Fills the copy of an import from a tar archive, and reports the result.
     pub(super) async fn receive_archive(
         &self,
-        mut transfer: VolumeTransfer,
+        mut transfer: Transfer,
         archive: VolumeChunks,
     ) -> Result<(), TransferError> {
         let id = transfer.id.clone();
-        let TransferOperation::Import { destination } = TransferOperation::from_row(&transfer)?
-        else {
+        let TransferOperation::Import { strip_components } = transfer.operation else {
             return Err(TransferError::fail(format!("transfer {id} is not an import")));
         };
 
+        let strip_components = strip_components.map_or(0, |count| count.get() as usize);
+
         // The work itself reports `Copied`, so a later phase is no reason to interrupt it.
         let is_over = |phase| phase == TransferPhase::Failed;
-        let unpacking = Box::pin(self.unpack(&mut transfer, &destination, archive));
+        let unpacking = Box::pin(self.unpack(&mut transfer, strip_components, archive));
         self.run_session(&id, is_over, unpacking).await
     }
 
@@ -145,17 +146,18 @@ impl NodeTransfers {
 
     async fn fill_mirror(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         mut messages: VolumeChunks,
         responses: mpsc::Sender<Bytes>,
     ) -> Result<(), TransferError> {
-        let operation = TransferOperation::from_row(transfer)?;
+        let operation = &transfer.operation;
         let fails_over = self.state().copy_policy(&transfer.volumes).failover.is_some();
-        self.fetch_images(transfer, operation.image_need(fails_over)).await?;
+        self.fetch_images(transfer, ImageNeed::from_operation(operation, fails_over)).await?;
 
         let mut mirror = self.open_mirror(&transfer.copy).await?;
         while let Some(message) = messages.try_next().await.map_err(TransferError::from_peer)? {
-            mirror.is_urgent = operation.keeps_services_stopped() && Mirror::is_commit(&message);
+            // The services of a move wait for its last pass.
+            mirror.is_urgent = operation.is_move() && Mirror::is_commit(&message);
             if let Some(response) = mirror.run(move |mirror| mirror.receive(&message)).await? {
                 // If the source has gone, its messages end too.
                 let _ = responses.send(response.into()).await;
@@ -167,7 +169,7 @@ impl NodeTransfers {
     /// Fetches the images of a transfer's services, so that they need not wait for them later.
     async fn fetch_images(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         need: ImageNeed,
     ) -> Result<(), TransferError> {
         if need == ImageNeed::Nothing {
@@ -191,8 +193,8 @@ impl NodeTransfers {
 
     async fn unpack(
         &self,
-        transfer: &mut VolumeTransfer,
-        destination: &VolumeRef,
+        transfer: &mut Transfer,
+        strip_components: usize,
         archive: VolumeChunks,
     ) -> Result<(), TransferError> {
         // The worker's thread blocks on the stream, which must therefore end with this future.
@@ -205,11 +207,11 @@ impl NodeTransfers {
             .take_until(ended.cancelled_owned());
         let archive = BlockingStream::new(StreamReader::new(chunks.boxed()));
 
+        let destination = &transfer.volumes[0];
         // The current directory is the template for the new one. A new volume has none.
         let template = self.locate(&self.find_location(destination)).await.ok();
         let root = transferred_volume_name(&destination.name);
         let mirror = self.open_mirror(&transfer.copy).await?;
-        let strip_components = transfer.strip_components.map_or(0, |count| count.get() as usize);
         let unpacked = mirror
             .run(move |mirror| {
                 let options = UnpackOptions { template: template.as_deref(), strip_components };

@@ -2,15 +2,15 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use jaco_model::model::{VolumeTransfer, transferred_volume_name};
-use jaco_state::command::TransferEvent;
+use jaco_model::model::transferred_volume_name;
+use jaco_state::{command::TransferEvent, state::Transfer};
 use jaco_volumes::{CopyError, Mirror, backup::DamagedFiles};
 
 use super::{
     NodeTransfers,
     error::TransferError,
     files::FileWorker,
-    operation::{RestorePart, RestorePlan},
+    restore_plan::{RestorePart, RestorePlan},
     store::name_roots,
 };
 
@@ -24,7 +24,7 @@ impl NodeTransfers {
     /// Fills the copy of a restore from its backups, and returns the report.
     pub(super) async fn extract(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         plan: &RestorePlan,
     ) -> Result<TransferEvent, TransferError> {
         // The worker stays open, because dropping it is what cancels the restore.
@@ -96,15 +96,16 @@ impl NodeTransfers {
     }
 
     /// Checks that an existing copy can be installed.
-    pub(super) async fn check_copy(&self, transfer: &VolumeTransfer) -> Result<(), TransferError> {
+    pub(super) async fn check_copy(&self, transfer: &Transfer) -> Result<(), TransferError> {
         self.check_as_target(transfer).await?;
         self.check_disk().await?;
 
         if transfer.is_disposal() {
             return Ok(());
         }
-        let roots =
-            name_roots(&transfer.volumes[..transfer.volumes.len() - transfer.emptied.len()]);
+        let roots = name_roots(
+            &transfer.volumes[..transfer.volumes.len() - transfer.operation.emptied().len()],
+        );
         let mirror = self.open_mirror(&transfer.copy).await?;
         mirror
             .run(move |mirror| {

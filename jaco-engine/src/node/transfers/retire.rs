@@ -3,9 +3,8 @@
 
 use std::{fs, path::PathBuf, time::Duration};
 
-use jaco_model::model::VolumeTransfer;
 use jaco_runtime::container::RuntimeError;
-use jaco_state::command::role_of_replaced;
+use jaco_state::{command::role_of_replaced, state::Transfer};
 use jaco_volumes::Mirror;
 use tokio::time::{sleep, timeout};
 
@@ -19,7 +18,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl NodeTransfers {
     /// Moves the data of a transfer's volumes into a copy with the id of the transfer.
-    pub(super) async fn retire(&self, transfer: &VolumeTransfer) -> Result<(), TransferError> {
+    pub(super) async fn retire(&self, transfer: &Transfer) -> Result<(), TransferError> {
         let state = self.state();
         let previous = self.open_mirror(&transfer.id).await?;
 
@@ -67,7 +66,7 @@ impl NodeTransfers {
     /// The path is empty if an earlier attempt has taken the directory away.
     async fn find_retiring_directory(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         name: &str,
     ) -> Result<Option<PathBuf>, TransferError> {
         if let Some(volume) = self.find_volume(name).await? {

@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use jaco_model::model::{TransferKind, TransferPhase, VolumeTransfer};
+use jaco_model::model::TransferPhase;
+use jaco_state::state::{Transfer, TransferOperation};
 
 use super::error::TransferError;
 
@@ -25,17 +26,17 @@ enum RetryPolicy {
     Always,
 }
 
-fn choose_policy(transfer: &VolumeTransfer) -> RetryPolicy {
+fn choose_policy(transfer: &Transfer) -> RetryPolicy {
     // After the switch, the services run on the target, and only cleaning up is left.
     if !transfer.is_undecided() {
         return RetryPolicy::Always;
     }
 
-    match (transfer.kind, transfer.phase) {
+    match (&transfer.operation, transfer.phase) {
         // The lost node has been told not to start the services again.
-        (TransferKind::Failover, TransferPhase::Installing) => RetryPolicy::Always,
+        (TransferOperation::Failover(_), TransferPhase::Installing) => RetryPolicy::Always,
         // Only a move is worth interrupting the services again.
-        (TransferKind::Move, _) => RetryPolicy::ForAWhile,
+        (TransferOperation::Move, _) => RetryPolicy::ForAWhile,
         // These steps interrupt nothing until they succeed.
         (_, TransferPhase::Queued | TransferPhase::Ready) => RetryPolicy::ForAWhile,
         // A half-finished exchange of a volume's data must be finished.
@@ -45,11 +46,7 @@ fn choose_policy(transfer: &VolumeTransfer) -> RetryPolicy {
 }
 
 /// Returns whether an error ends a transfer that has made no progress for the time `stalled`.
-pub(super) fn gives_up(
-    transfer: &VolumeTransfer,
-    error: &TransferError,
-    stalled: Duration,
-) -> bool {
+pub(super) fn gives_up(transfer: &Transfer, error: &TransferError, stalled: Duration) -> bool {
     match (choose_policy(transfer), error) {
         (RetryPolicy::Always, _) => false,
         (RetryPolicy::Never, _) | (_, TransferError::Fail(_)) => true,
@@ -98,7 +95,10 @@ impl<T: PartialEq> UnchangedTimer<T> {
 mod tests {
     use jaco_model::{
         error::ErrorCode,
-        model::{TransferKind::*, TransferPhase::*},
+        model::{
+            TransferKind::{self, *},
+            TransferPhase::*,
+        },
     };
 
     use super::{RetryPolicy::*, *};

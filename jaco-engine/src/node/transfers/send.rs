@@ -8,12 +8,12 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use jaco_control::rpc::{VolumeChunks, reach_volume_data};
 use jaco_model::{
     error::ErrorCode,
-    model::{CopyPolicy, Feature, Timestamp, VolumeTransfer},
+    model::{CopyPolicy, Feature, Timestamp},
 };
 use jaco_runtime::reconcile::PauseError;
 use jaco_state::{
     command::TransferEvent,
-    state::{SafetyStage, State},
+    state::{CopyOrigin, SafetyStage, State, Transfer},
 };
 use jaco_volumes::{CopySource, PassKind, Roots};
 use tokio::{
@@ -26,7 +26,6 @@ use super::{
     NodeTransfers,
     error::TransferError,
     files::FileWorker,
-    operation::CopyOrigin,
     progress::ProgressTable,
     step::{LastPass, SendPlan},
     store::name_cache,
@@ -164,7 +163,7 @@ impl NodeTransfers {
     /// Fills the copy of a transfer, and returns the report.
     pub(super) async fn send(
         &self,
-        transfer: &mut VolumeTransfer,
+        transfer: &mut Transfer,
         plan: &SendPlan,
         phase: PhaseStart,
     ) -> Result<TransferEvent, TransferError> {
@@ -201,7 +200,7 @@ impl NodeTransfers {
 
     fn describe_sent_copy(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         timing: &CopyTiming,
         phase: PhaseStart,
     ) -> TransferEvent {
@@ -218,7 +217,7 @@ impl NodeTransfers {
     /// safety point contains their last writes.
     async fn wait_for_rollout(
         &self,
-        transfer: &mut VolumeTransfer,
+        transfer: &mut Transfer,
         session: &mut CopySession,
     ) -> Result<(), TransferError> {
         self.report(transfer, TransferEvent::Primed).await?;
@@ -243,7 +242,7 @@ impl NodeTransfers {
     /// Updates a standing copy whose writers have stopped, even without the engine.
     pub(super) async fn send_final(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         phase: PhaseStart,
     ) -> Result<TransferEvent, TransferError> {
         let (roots, store) = if self.is_engine_down(&self.state()) {
@@ -277,7 +276,7 @@ impl NodeTransfers {
 
     async fn open_session(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         roots: Roots,
         store: &Path,
     ) -> Result<CopySession, TransferError> {
@@ -305,7 +304,7 @@ impl NodeTransfers {
     /// Sends the last pass between the hooks, while the writers run.
     async fn finish_live(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         session: &mut CopySession,
     ) -> Result<CopyTiming, TransferError> {
         let locations = self.list_locations(&transfer.volumes);
@@ -321,7 +320,7 @@ impl NodeTransfers {
     /// Captures the last pass while the writers are frozen, and sends it afterwards.
     async fn finish_paused(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         session: &mut CopySession,
     ) -> Result<CopyTiming, TransferError> {
         let mut attempts = 0;
@@ -344,7 +343,7 @@ impl NodeTransfers {
 
     async fn capture_paused(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         session: &mut CopySession,
     ) -> Result<CopyTiming, TransferError> {
         let locations = self.list_locations(&transfer.volumes);
@@ -375,7 +374,7 @@ impl NodeTransfers {
     /// Captures the last pass while the services are stopped, and sends it once they may run again.
     async fn finish_stopped(
         &self,
-        transfer: &mut VolumeTransfer,
+        transfer: &mut Transfer,
         session: &mut CopySession,
     ) -> Result<CopyTiming, TransferError> {
         let instant = self.stop_services(transfer, session).await?;
@@ -390,7 +389,7 @@ impl NodeTransfers {
     /// Sends the last pass while the services are stopped. They wait for it, so it is urgent.
     async fn finish_for_switch(
         &self,
-        transfer: &mut VolumeTransfer,
+        transfer: &mut Transfer,
         session: &mut CopySession,
     ) -> Result<CopyTiming, TransferError> {
         let instant = self.stop_services(transfer, session).await?;
@@ -404,7 +403,7 @@ impl NodeTransfers {
     /// Stops the services as soon as that is allowed. Returns the start of the interruption.
     async fn stop_services(
         &self,
-        transfer: &mut VolumeTransfer,
+        transfer: &mut Transfer,
         session: &mut CopySession,
     ) -> Result<Instant, TransferError> {
         if self.state().find_stop_obstacle(transfer).is_some() {
@@ -421,7 +420,7 @@ impl NodeTransfers {
 
     /// Fails if a container has written to a sent file for the first time, for example while it
     /// stopped. That file has become data, but is not part of the transfer.
-    async fn refuse_new_files(&self, transfer: &VolumeTransfer) -> Result<(), TransferError> {
+    async fn refuse_new_files(&self, transfer: &Transfer) -> Result<(), TransferError> {
         let state = self.state();
         for replica in state.interrupted_replicas(transfer) {
             let Some(service) = state.service_of_replica(&replica) else { continue };

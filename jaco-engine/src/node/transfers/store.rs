@@ -13,9 +13,10 @@ use jaco_model::model::{
     COPIES_VOLUME_PREFIX, DiskFaultKind, Feature, VolumeRef, transferred_volume_name,
 };
 use jaco_runtime::container::{Capability, EngineVolume, VolumeRequest};
+use jaco_state::state::CopyOrigin;
 use jaco_volumes::{Mirror, Roots};
 
-use super::{NodeTransfers, error::TransferError, files::FileWorker, operation::CopyOrigin};
+use super::{NodeTransfers, error::TransferError, files::FileWorker};
 
 pub(super) const CACHE_SUFFIX: &str = ".cache";
 

@@ -3,6 +3,7 @@
 use jaco_model::model::{
     BackedUpVolume, CopyConsistency, TransferKind, VolumeBackup, VolumeRef, VolumeTransfer,
 };
+use jaco_state::state::Transfer;
 
 pub(super) fn volume(key: &str) -> VolumeRef {
     VolumeRef {
@@ -13,7 +14,7 @@ pub(super) fn volume(key: &str) -> VolumeRef {
 }
 
 /// Returns a queued transfer of `shop/data` from `a` to `b`, with everything that its kind needs.
-pub(super) fn row(kind: TransferKind) -> VolumeTransfer {
+pub(super) fn row(kind: TransferKind) -> Transfer {
     let from = "a".parse().unwrap();
     let to = "b".parse().unwrap();
     let mut row = VolumeTransfer::new("test", kind, vec![volume("data")], from, to);
@@ -30,5 +31,5 @@ pub(super) fn row(kind: TransferKind) -> VolumeTransfer {
         }
         _ => row.consistency = CopyConsistency::Pause,
     }
-    row
+    row.try_into().unwrap()
 }

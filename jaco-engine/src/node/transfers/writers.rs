@@ -2,14 +2,15 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_model::model::{Assignment, CopyConsistency, Intent, Replica, VolumeRef, VolumeTransfer};
+use jaco_model::model::{Assignment, CopyConsistency, Intent, Replica, VolumeRef};
 use jaco_runtime::{
     container::{Capability, Container},
     spec::replica_labels,
 };
+use jaco_state::state::{CopyOrigin, Transfer};
 use tokio::time::sleep;
 
-use super::{NodeTransfers, error::TransferError, operation::CopyOrigin};
+use super::{NodeTransfers, error::TransferError};
 
 pub(super) const STOP_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -48,7 +49,7 @@ impl NodeTransfers {
     }
 
     /// Waits until the services of a transfer may be stopped, and shows clients the obstacle.
-    pub(super) async fn wait_for_jobs(&self, transfer: &VolumeTransfer) {
+    pub(super) async fn wait_for_jobs(&self, transfer: &Transfer) {
         self.wait_until(|state| {
             let obstacle = state.find_stop_obstacle(transfer);
             let is_clear = obstacle.is_none();
@@ -62,7 +63,7 @@ impl NodeTransfers {
     /// it must not start any.
     pub(super) async fn wait_until_stopped(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
     ) -> Result<(), TransferError> {
         let state = self.state();
         for replica in state.interrupted_replicas(transfer) {

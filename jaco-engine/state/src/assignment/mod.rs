@@ -148,7 +148,7 @@ pub fn waiting_on(state: &State, replica: &Replica) -> Vec<String> {
         return vec![awaited.to_owned()];
     }
     if let Some(transfer) = state.holding_transfer(replica) {
-        return vec![format!("the {} of its data", transfer.kind)];
+        return vec![format!("the {} of its data", transfer.kind())];
     }
     if let Some(volume) = state.find_awaited_volume(replica) {
         return vec![volumes::describe_awaited(state, volume)];

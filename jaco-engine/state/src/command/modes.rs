@@ -142,7 +142,7 @@ impl State {
             let mut filled = self
                 .transfers()
                 .filter(|t| t.is_undecided())
-                .filter_map(|t| t.destination.as_ref());
+                .filter_map(|transfer| transfer.filled_volumes().first());
             filled.all(|volume| volume.deployment != **name) && !self.is_deleting_volumes(name)
         })
     }

@@ -1,12 +1,13 @@
 //! Plans backups of volumes, and decides when they are due.
 
 use jaco_model::model::{
-    Feature, Node, Replica, ReplicaState, Timestamp, Timetable, TransferKind, VolumeBackupStatus,
-    VolumeRef, VolumeTransfer,
+    Feature, Node, Replica, ReplicaState, Timestamp, Timetable, VolumeBackupStatus, VolumeRef,
 };
 
 use super::transfers::{MAX_RETRY_DELAY, choose_copy_node};
-use crate::state::{BackupPlace, State, VolumeRecord, find_coverage};
+use crate::state::{
+    BackupOperation, BackupPlace, State, Transfer, TransferOperation, VolumeRecord, find_coverage,
+};
 
 /// Plans the backup of a volume on its node. Unless it is a dump, it includes the volumes that must
 /// be of one instant with it.
@@ -16,7 +17,7 @@ pub fn plan_backup(
     own: &Node,
     seed: &str,
     now: Timestamp,
-) -> VolumeTransfer {
+) -> Transfer {
     let volume = state.volume_ref(record);
     let mut group = state.owned_group(record);
     let mut archived = Vec::new();
@@ -28,12 +29,8 @@ pub fn plan_backup(
         group.volumes.clone_from(&archived);
     }
 
-    let kind = if state.backup_policy(&volume).is_dump {
-        TransferKind::Dump
-    } else {
-        TransferKind::Backup
-    };
-    if kind == TransferKind::Dump {
+    let is_dump = state.backup_policy(&volume).is_dump;
+    if is_dump {
         group.volumes = vec![volume];
     } else if state.copy_policy(&group.volumes).interval.is_none() {
         group.volumes.retain(|volume| state.has_file_backups(volume));
@@ -41,14 +38,18 @@ pub fn plan_backup(
 
     // A standing copy has all that is placed together, so that it can be promoted.
     archived.retain(|volume| group.volumes.contains(volume));
-    archived.retain(|volume| kind == TransferKind::Dump || state.has_file_backups(volume));
+    archived.retain(|volume| is_dump || state.has_file_backups(volume));
     if !archived.is_empty() && !state.wants_standing_copy(&group.volumes) {
         group.volumes.clone_from(&archived);
     }
 
     let to = choose_copy_node(state, &group, own, now).name.clone();
-    let mut transfer = VolumeTransfer::new(seed, kind, group.volumes, own.name.clone(), to);
-    transfer.archived = archived.into_iter().map(|volume| volume.name).collect();
+    let archived = archived.into_iter().map(|volume| volume.name).collect();
+    let backup = BackupOperation { archived, ..Default::default() };
+    let operation =
+        if is_dump { TransferOperation::Dump(backup) } else { TransferOperation::Backup(backup) };
+
+    let mut transfer = Transfer::new(seed, operation, group.volumes, own.name.clone(), to);
     transfer.consistency = state.copy_policy(&transfer.volumes).consistency;
     transfer
 }
@@ -84,7 +85,8 @@ fn find_next_time(
 
     // A backup queues behind the update of a standing copy, which might otherwise always come
     // first.
-    let mut open = state.transfers().filter(|t| t.is_undecided() && t.kind != TransferKind::Copy);
+    let mut open =
+        state.transfers().filter(|t| t.is_undecided() && !t.operation.is_standing_copy());
     if state.is_awaited_volume(&volume.name)
         || open.any(|t| t.all_volumes().any(|v| v.name == volume.name))
     {

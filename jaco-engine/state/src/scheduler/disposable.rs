@@ -2,14 +2,14 @@
 //!
 //! That is a failover without a copy: all its volumes start empty.
 
-use jaco_model::model::{Node, NodeCondition, Replica, Timestamp, VolumeTransfer};
+use jaco_model::model::{Node, NodeCondition, Replica, Timestamp};
 
 use super::{
     failover::{MeasureOutage, find_outage, is_being_recovered, is_needed, plan_takeover},
     lost::delay_before_move,
     transfers::rank_targets,
 };
-use crate::state::{DataGroup, State, VolumeRecord};
+use crate::state::{DataGroup, FailoverOperation, State, Transfer, VolumeRecord};
 
 /// Plans to start the services of a volume on empty volumes elsewhere. Returns `None` if they have
 /// other data, or no node can take them.
@@ -17,7 +17,7 @@ fn plan_fresh_start<'a>(
     state: &'a State,
     record: &'a VolumeRecord,
     source: &Node,
-) -> Option<(VolumeTransfer, DataGroup<'a>)> {
+) -> Option<(Transfer, DataGroup<'a>)> {
     if !state.own_policy(&record.volume.deployment, &record.volume.name).is_disposable {
         return None;
     }
@@ -29,9 +29,10 @@ fn plan_fresh_start<'a>(
 
     let seed = format!("disposable {} {}", group.volumes[0].name, state.index());
     let mut targets = rank_targets(state, &group.volumes, source.id).into_iter();
-    let mut transfer =
-        targets.find_map(|to| plan_takeover(state, &group, (source, to), &seed).ok())?;
-    transfer.emptied = group.volumes.clone();
+    let transfer = targets.find_map(|to| {
+        let failover = FailoverOperation { emptied: group.volumes.clone(), ..Default::default() };
+        plan_takeover(state, &group, (source, to), failover, &seed).ok()
+    })?;
     Some((transfer, group))
 }
 
@@ -56,8 +57,8 @@ pub fn plan_disposals(
     own: &Node,
     now: Timestamp,
     measure: MeasureOutage<'_>,
-) -> Vec<VolumeTransfer> {
-    let mut due: Vec<VolumeTransfer> = Vec::new();
+) -> Vec<Transfer> {
+    let mut due: Vec<Transfer> = Vec::new();
     let leaving =
         state.nodes().filter(|node| node.is_being_emptied() || !node.condition.holds_replicas());
 

@@ -7,14 +7,17 @@ use std::time::Duration;
 
 use jaco_model::model::{
     CopyConsistency, Feature, Intent, Node, NodeCondition, Replica, StopCause, Timestamp,
-    TransferKind, TransferPhase, VolumeCopy, VolumeTransfer, WriterStatus,
+    TransferPhase, VolumeCopy, WriterStatus,
 };
 
 use super::{
     failover::{MeasureOutage, find_automatic_policy, find_missing, find_outage, plan_failover},
     transfers::is_copy_blocked,
 };
-use crate::{command::StandbyReport, state::State};
+use crate::{
+    command::StandbyReport,
+    state::{State, Transfer, TransferOperation},
+};
 
 /// The delay after the last update of a copy has failed while somebody waits for it.
 const URGENT_RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -61,7 +64,7 @@ pub enum StandbyStep {
     /// End the transfer with this id, which is in the way of the last update.
     Cancel(String),
     /// Start the last update.
-    Update(Box<VolumeTransfer>),
+    Update(Box<Transfer>),
     /// Look whether a missing volume is back. The agent no longer does, because it holds the writers.
     Examine,
     /// Look again soon.
@@ -126,7 +129,7 @@ fn is_current(state: &State, copy: &VolumeCopy, source: &Node) -> bool {
 /// Returns whether a failover to a copy waits for the node of its volumes.
 fn is_promoted(state: &State, copy: &VolumeCopy) -> bool {
     state.transfers().any(|transfer| {
-        transfer.kind == TransferKind::Failover
+        transfer.operation.is_failover()
             && transfer.phase == TransferPhase::Queued
             && transfer.copy == copy.id
     })
@@ -251,18 +254,15 @@ impl SourceView<'_> {
         let Self { state, copy, own, facts } = *self;
         let seed = format!("final {} {}", copy.id, state.index());
         let volumes = copy.volumes.clone();
-        let mut update = VolumeTransfer::new(
-            &seed,
-            TransferKind::Copy,
-            volumes,
-            own.name.clone(),
-            copy.node.clone(),
-        );
+        // The state machine marks it as the last one when it begins.
+        let operation = TransferOperation::StandingCopy { is_final: false };
+        let mut update =
+            Transfer::new(&seed, operation, volumes, own.name.clone(), copy.node.clone());
         update.copy.clone_from(&copy.id);
         update.consistency = CopyConsistency::Pause;
 
-        let is_obstacle = |other: &&VolumeTransfer| {
-            other.is_undecided() && other.overlaps(&update) && !other.is_final
+        let is_obstacle = |other: &&Transfer| {
+            other.is_undecided() && other.overlaps(&update) && !other.operation.is_final_update()
         };
         let mut obstacles = state.transfers().filter(is_obstacle);
         // A shutdown or a failover would end these transfers anyway.
@@ -294,10 +294,12 @@ impl SourceView<'_> {
     }
 }
 
-fn may_cancel(transfer: &VolumeTransfer) -> bool {
+fn may_cancel(transfer: &Transfer) -> bool {
     // An update in the queue becomes the last one when it begins.
     let is_next_update =
-        transfer.kind == TransferKind::Copy && transfer.phase == TransferPhase::Queued;
+        transfer.operation.is_standing_copy() && transfer.phase == TransferPhase::Queued;
 
-    !transfer.kind.is_recovery() && transfer.phase != TransferPhase::Installing && !is_next_update
+    !transfer.operation.is_recovery()
+        && transfer.phase != TransferPhase::Installing
+        && !is_next_update
 }

@@ -51,7 +51,7 @@ use jaco_model::model::{
     Domain, FileId, Identity, JoinToken, NamedFile, NetworkName, Node, NodeId, NodeName,
     OperatorToken, Protocol, Replica, ReplicaEvent, ReplicaId, RepoName, Sealed, ServiceName,
     Settings, StoredCertificate, Subnet, SubnetKey, Timestamp, UpdateSettings, VirtualAddress,
-    VirtualAddressKey, VolumeBackupStatus, VolumeCopy, VolumeTransfer,
+    VirtualAddressKey, VolumeBackupStatus, VolumeCopy,
 };
 
 pub use addresses::AddressCount;
@@ -96,6 +96,10 @@ pub(crate) use volumes::exposure::{BackupPlace, find_coverage};
 pub use volumes::instant::InstantGroup;
 pub use volumes::of_replicas::ReplicaVolume;
 pub(crate) use volumes::protection::VolumeProtection;
+pub use volumes::transfer::{
+    BackupOperation, CloneDestination, CopyOrigin, FailoverOperation, RestoreOperation, Transfer,
+    TransferOperation,
+};
 pub use volumes::transfers::unbind_from_paths;
 pub use volumes::transfers::{DataGroup, misses_volume};
 pub use volumes::{DataLoss, Disposal, StorageCondition, VolumeRecord};
@@ -184,7 +188,7 @@ pub struct State {
     /// The raft index at which each replica with such volumes was told to stop.
     pub(crate) volumes_left_at: Table<ReplicaId, u64>,
     /// Running and recent transfers of volumes, by id.
-    pub(crate) transfers: Table<String, VolumeTransfer>,
+    pub(crate) transfers: Table<String, Transfer>,
     /// Copies of volumes, by id.
     pub(crate) copies: Table<String, VolumeCopy>,
     /// The results of backups, by the names of their volumes.

@@ -157,9 +157,9 @@ pub(super) fn list_recoveries(state: &State, replica: &Replica) -> Vec<Remedy> {
 
     // A recovery that is under way needs no advice.
     let is_recovering = |volume: &VolumeRef| {
-        state
-            .transfers()
-            .any(|own| own.kind.is_recovery() && own.is_undecided() && own.volumes.contains(volume))
+        state.transfers().any(|own| {
+            own.operation.is_recovery() && own.is_undecided() && own.volumes.contains(volume)
+        })
     };
     lost.filter(|volume| !is_recovering(volume))
         .map(|volume| state.list_recoveries(volume))

@@ -63,7 +63,7 @@ pub(super) fn describe_activity(state: &State, name: &DeploymentName) -> Option<
         return Some(format!("taking a safety point of {volumes}"));
     }
     if let Some(transfer) = state.find_disruptive_transfer(name) {
-        return Some(format!("the safety point waits for {} {}", transfer.kind, transfer.id));
+        return Some(format!("the safety point waits for {} {}", transfer.kind(), transfer.id));
     }
     Some(match state.find_job_before_safety_point(name) {
         Some(job) => format!("the safety point waits for {} to end", job.id),

@@ -9,8 +9,7 @@ use jaco_model::model::{
     Identity, Intent, NetworkName, NetworkSpec, Node, NodeCondition, NodeFacts, NodeId, NodeName,
     NodeStatus, Observation, OperatorToken, Replica, ReplicaId, ReplicaReport, ReplicaState,
     Report, Role, RouteDefinition, RouteSettings, Sealed, ServiceDefinition, ServiceName, Slot,
-    Span, StoredCertificate, Timestamp, TransferKind, UpdateConfig, VolumeName, VolumeRef,
-    VolumeSpec, VolumeTransfer,
+    Span, StoredCertificate, Timestamp, UpdateConfig, VolumeName, VolumeRef, VolumeSpec,
 };
 
 use super::CURRENT_VERSION;
@@ -20,7 +19,7 @@ use crate::{
     },
     state::{
         Cluster, InactiveServices, State, StoredService, StoredTraefikConfig, TaskDefinition,
-        Transaction,
+        Transaction, Transfer, TransferOperation,
     },
 };
 
@@ -419,11 +418,11 @@ pub fn inactive_services() -> InactiveServices {
 }
 
 /// Returns a queued move of `shop/data`.
-pub fn transfer() -> VolumeTransfer {
+pub fn transfer() -> Transfer {
     let volume = VolumeRef {
         id: "shop/data".to_owned(),
         name: "jaco_shop_data".to_owned(),
         deployment: name("shop"),
     };
-    VolumeTransfer::new("seed", TransferKind::Move, vec![volume], name("a"), name("b"))
+    Transfer::new("seed", TransferOperation::Move, vec![volume], name("a"), name("b"))
 }

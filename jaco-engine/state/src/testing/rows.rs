@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    Actor, CopyPolicy, CopyRole, FailoverPolicy, NodeCondition, NodeId, Timestamp, TransferKind,
-    VolumeCopy, VolumeRef, VolumeTransfer,
+    Actor, CopyPolicy, CopyRole, FailoverPolicy, NodeCondition, NodeId, Timestamp, VolumeCopy,
+    VolumeRef,
 };
 
 use super::world::{World, name, stateful};
-use crate::state::{State, Transaction, VolumeRecord};
+use crate::state::{State, Transaction, Transfer, TransferOperation, VolumeRecord};
 
 /// The time of every change.
 pub(crate) const NOW: Timestamp = Timestamp(1_000_000);
@@ -114,12 +114,12 @@ impl VolumeRows {
     /// Adds a queued transfer of `shop/data` into a copy.
     pub(crate) fn put_transfer(
         &mut self,
-        kind: TransferKind,
+        operation: TransferOperation,
         copy: &str,
-        edit: impl FnOnce(&mut VolumeTransfer),
-    ) -> VolumeTransfer {
+        edit: impl FnOnce(&mut Transfer),
+    ) -> Transfer {
         let mut transfer =
-            VolumeTransfer::new(copy, kind, vec![volume("data")], name("a"), name("b"));
+            Transfer::new(copy, operation, vec![volume("data")], name("a"), name("b"));
         transfer.copy = copy.to_owned();
         edit(&mut transfer);
         self.state.transfers.put(transfer.id.clone(), Arc::new(transfer.clone()));

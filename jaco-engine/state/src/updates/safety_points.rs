@@ -4,15 +4,14 @@ use std::collections::BTreeSet;
 
 use jaco_model::model::{
     CopyConsistency, CopyRole, DeploymentName, Digest, Intent, NodeName, Replica, RevisionOrigin,
-    ServiceDefinition, ServiceName, Timestamp, TransferKind, TransferPhase, VolumeKind, VolumeRef,
-    VolumeTransfer,
+    ServiceDefinition, ServiceName, Timestamp, TransferPhase, VolumeKind, VolumeRef,
 };
 
 use crate::{
     assignment::depend::has_started,
     state::{
-        PendingSafetyPoint, State, StorageCondition, StoredRevision, StoredSafetyPoint,
-        VolumeRecord, is_cut_off,
+        PendingSafetyPoint, State, StorageCondition, StoredRevision, StoredSafetyPoint, Transfer,
+        TransferOperation, VolumeRecord, is_cut_off,
     },
 };
 
@@ -99,13 +98,20 @@ impl State {
     }
 
     /// Returns a transfer that may stop the writers of a deployment or replace their data.
-    pub fn find_disruptive_transfer(&self, name: &DeploymentName) -> Option<&VolumeTransfer> {
+    pub fn find_disruptive_transfer(&self, name: &DeploymentName) -> Option<&Transfer> {
         let includes = |volumes: &[VolumeRef]| volumes.iter().any(|own| own.deployment == *name);
         self.transfers().filter(|transfer| transfer.is_undecided()).find(|transfer| {
-            let disrupts_source = match transfer.kind {
-                TransferKind::SafetyPoint | TransferKind::Dump => false,
-                TransferKind::Move | TransferKind::Restore | TransferKind::Failover => true,
-                _ => {
+            let disrupts_source = match transfer.operation {
+                TransferOperation::SafetyPoint | TransferOperation::Dump(_) => false,
+                TransferOperation::Move
+                | TransferOperation::Restore(_)
+                | TransferOperation::Reinstate { .. }
+                | TransferOperation::Failover(_) => true,
+                TransferOperation::StandingCopy { .. }
+                | TransferOperation::Export
+                | TransferOperation::Clone { .. }
+                | TransferOperation::Import { .. }
+                | TransferOperation::Backup(_) => {
                     transfer.consistency == CopyConsistency::Stop
                         && transfer.phase != TransferPhase::Archiving
                 }
@@ -162,10 +168,7 @@ impl State {
     }
 
     /// Returns the pending safety point for which a transfer makes a copy.
-    pub fn find_pending_safety_point(
-        &self,
-        transfer: &VolumeTransfer,
-    ) -> Option<&PendingSafetyPoint> {
+    pub fn find_pending_safety_point(&self, transfer: &Transfer) -> Option<&PendingSafetyPoint> {
         let pending = self.updates(&transfer.volumes.first()?.deployment).pending.as_ref()?;
         pending.point.parts.iter().any(|part| part.copy == transfer.copy).then_some(pending)
     }

@@ -11,7 +11,7 @@ mod incident;
 use std::{fmt, time::Duration};
 
 use jaco_client::Apply;
-use jaco_model::model::{CopyRole, Span, StandbyStatus, TransferKind, WriterStatus};
+use jaco_model::model::{CopyRole, Span, StandbyStatus, WriterStatus};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -192,8 +192,7 @@ impl FailoverRun {
     /// Checks that the last failover has reported a loss, and has kept the lost writes.
     fn check_report(&self, loss: Loss, is_fenced: bool) -> Checked {
         let state = self.site.state();
-        let failovers =
-            state.transfers().filter(|transfer| transfer.kind == TransferKind::Failover);
+        let failovers = state.transfers().filter(|transfer| transfer.operation.is_failover());
         let last = failovers.filter(|own| own.has_succeeded()).max_by_key(|own| own.started_at);
 
         let report = last.and_then(|own| own.reason.as_deref()).unwrap_or_default();
@@ -249,7 +248,7 @@ impl FailoverRun {
         let what = format!(
             "{:?}\n{:?}\n{:?}",
             Vec::from_iter(state.replicas().map(|replica| &replica.observed)),
-            Vec::from_iter(state.transfers().map(|own| (own.kind, own.phase, &own.reason))),
+            Vec::from_iter(state.transfers().map(|own| (own.kind(), own.phase, &own.reason))),
             Vec::from_iter(state.copies().map(|own| (own.role, own.standby, &own.error))),
         );
         Err(Violation { invariant: "the database comes back", what })

@@ -245,7 +245,7 @@ impl UpdateSite {
         let replicas =
             Vec::from_iter(replicas.map(|own| (own.id.to_string(), own.state, own.reason)));
         let transfers =
-            Vec::from_iter(state.transfers().map(|own| (own.kind, own.phase, &own.reason)));
+            Vec::from_iter(state.transfers().map(|own| (own.kind(), own.phase, &own.reason)));
         format!(
             "{status:?}\n{replicas:?}\n{transfers:?}\n{:?} {:?}",
             record.pending, record.rollback

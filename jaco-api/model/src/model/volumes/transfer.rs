@@ -6,10 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::standby::StandbyStatus;
 use super::{
-    backup::{BackedUpVolume, VolumeBackup},
-    copy_policy::CopyConsistency,
-    lineage::Lineages,
-    volume_location,
+    backup::VolumeBackup, copy_policy::CopyConsistency, lineage::Lineages, volume_location,
 };
 use crate::model::{DeploymentName, Digest, Identity, NodeName, Span, Timestamp};
 
@@ -158,6 +155,8 @@ impl VolumeRef {
 }
 
 /// An operation on the data of volumes, such as a move or a backup.
+///
+/// This is the flat form that the API returns. Some fields are set only for certain kinds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct VolumeTransfer {
@@ -313,24 +312,6 @@ impl VolumeTransfer {
         self.backup.as_deref().into_iter().chain(&self.further_backups)
     }
 
-    /// Returns the backup from which a restore fills one of its volumes, and what that has of it.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn find_restored(&self, volume: &VolumeRef) -> Option<(&VolumeBackup, &BackedUpVolume)> {
-        let position = self.volumes.iter().position(|own| own == volume)?;
-        let mut stored = self
-            .list_backups()
-            .flat_map(|backup| backup.volumes.iter().map(move |stored| (backup, stored)));
-        stored.nth(position)
-    }
-
-    /// Returns whether it is a failover of volumes that are all disposable, which needs no copy.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_disposal(&self) -> bool {
-        self.kind == TransferKind::Failover && self.emptied == self.volumes
-    }
-
     /// Returns whether it has succeeded or failed.
     #[must_use]
     pub fn has_ended(&self) -> bool {
@@ -344,12 +325,6 @@ impl VolumeTransfer {
             || (self.phase == TransferPhase::Retiring && self.kind.is_recovery())
     }
 
-    /// Returns whether it reads or replaces a volume of another transfer.
-    #[must_use]
-    pub fn overlaps(&self, other: &Self) -> bool {
-        self.all_volumes().any(|a| other.all_volumes().any(|b| a.name == b.name))
-    }
-
     /// Returns whether its services may still be stopped or get other data.
     #[must_use]
     pub fn is_undecided(&self) -> bool {
@@ -360,22 +335,6 @@ impl VolumeTransfer {
     #[must_use]
     pub fn filled_volumes(&self) -> &[VolumeRef] {
         if self.destinations.is_empty() { self.destination.as_slice() } else { &self.destinations }
-    }
-
-    /// Lists its volumes and its destinations.
-    pub fn all_volumes(&self) -> impl Iterator<Item = &VolumeRef> {
-        self.volumes.iter().chain(self.filled_volumes())
-    }
-
-    /// Returns the node and the volumes whose services it stops in this phase or the next.
-    #[must_use]
-    pub fn interrupted_volumes(&self) -> (&NodeName, &[VolumeRef]) {
-        match (&self.destination, self.phase) {
-            (Some(_), TransferPhase::Ready | TransferPhase::Installing) => {
-                (&self.to, self.filled_volumes())
-            }
-            _ => (&self.from, &self.volumes),
-        }
     }
 }
 

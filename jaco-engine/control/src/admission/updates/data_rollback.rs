@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use jaco_manifest::Diagnostic;
 use jaco_model::{
     error::{ApiError, ErrorSubcode},
-    model::{
-        DeploymentName, NodeName, SafetyPoint, TransferKind, VolumeRef, VolumeTransfer, units,
-    },
+    model::{DeploymentName, NodeName, SafetyPoint, VolumeRef, units},
 };
 use jaco_state::{
     command::{Command, ImageChange},
-    state::{SafetyPointPart, State, StorageCondition},
+    state::{
+        CloneDestination, SafetyPointPart, State, StorageCondition, Transfer, TransferOperation,
+    },
     summary::updates::describe_safety_point,
 };
 
@@ -21,7 +21,7 @@ use crate::admission::{TransferPlanner, deploy::check_changeable, permit_volumes
 /// A rollback with data that the nodes have not checked yet.
 pub(crate) struct DataRollbackPlan {
     pub(crate) point: SafetyPoint,
-    pub(crate) transfers: Vec<VolumeTransfer>,
+    pub(crate) transfers: Vec<Transfer>,
     /// The places in which the replaced data stays, by volume.
     pub(crate) set_aside: BTreeMap<String, String>,
     pub(crate) warnings: Vec<Diagnostic>,
@@ -98,22 +98,23 @@ fn plan_transfer(
     part: &SafetyPointPart,
     node: NodeName,
     volumes: Vec<VolumeRef>,
-) -> VolumeTransfer {
+) -> Transfer {
     let seed = format!("{seed} {} {node}", part.copy);
-    let mut transfer =
-        VolumeTransfer::new(&seed, TransferKind::Restore, volumes, part.node.clone(), node);
-    transfer.source_copy = Some(part.copy.clone());
-    if transfer.from == transfer.to {
-        transfer.copy.clone_from(&part.copy);
-    } else {
-        transfer.kind = TransferKind::Clone;
-        transfer.destination = transfer.volumes.first().cloned();
-        transfer.destinations.clone_from(&transfer.volumes);
+    if part.node != node {
+        let operation = TransferOperation::Clone {
+            source_copy: Some(part.copy.clone()),
+            destination: CloneDestination::Group(volumes.clone()),
+        };
+        return Transfer::new(&seed, operation, volumes, part.node.clone(), node);
     }
+
+    let operation = TransferOperation::Reinstate { has_lost_source: false };
+    let mut transfer = Transfer::new(&seed, operation, volumes, part.node.clone(), node);
+    transfer.copy.clone_from(&part.copy);
     transfer
 }
 
-fn note_set_aside(state: &State, transfer: &VolumeTransfer, places: &mut BTreeMap<String, String>) {
+fn note_set_aside(state: &State, transfer: &Transfer, places: &mut BTreeMap<String, String>) {
     let node = &transfer.to;
     for volume in &transfer.volumes {
         let record = state.live_volume(&volume.name, node).filter(|record| record.has_data());

@@ -2,17 +2,19 @@
 
 use jaco_model::{
     error::{ApiError, ErrorSubcode},
-    model::{CopyRole, Feature, NodeCondition, Timestamp, VolumeCopy, VolumeRef, VolumeTransfer},
+    model::{CopyRole, Feature, NodeCondition, Timestamp, VolumeCopy, VolumeRef},
 };
 use jaco_state::{
     scheduler::{backups, failover::plan_failover},
-    state::{StorageCondition, VolumeRecord},
+    state::{StorageCondition, Transfer, VolumeRecord},
 };
 
-use super::transfers::{NodeOption, TransferPlanner, find_copied, permit_volumes, refuse};
+use super::transfers::{
+    NodeOption, PlannedTransfer, TransferPlanner, find_copied, permit_volumes, refuse,
+};
 
 impl<'a> TransferPlanner<'a> {
-    pub(crate) fn plan_backup(&self, id: &str, now: Timestamp) -> Result<VolumeTransfer, ApiError> {
+    pub(crate) fn plan_backup(&self, id: &str, now: Timestamp) -> Result<Transfer, ApiError> {
         let state = self.state;
         let record = self.find(id, NodeOption::Absent)?;
         if state.backup_policy(&state.volume_ref(record)).is_off {
@@ -33,7 +35,9 @@ impl<'a> TransferPlanner<'a> {
         };
 
         let mut transfer = backups::plan_backup(state, record, node, self.seed, now);
-        transfer.is_manual = state.supports(Feature::DataLineage);
+        if let Some(backup) = transfer.operation.as_backup_mut() {
+            backup.is_manual = state.supports(Feature::DataLineage);
+        }
         permit_volumes(state, self.who, &transfer.volumes)?;
         Ok(transfer)
     }
@@ -42,7 +46,7 @@ impl<'a> TransferPlanner<'a> {
         &self,
         id: &str,
         now: Timestamp,
-    ) -> Result<VolumeTransfer, ApiError> {
+    ) -> Result<PlannedTransfer, ApiError> {
         let state = self.state;
         if let Some(copy) = self.find_copy_of_lost(id)? {
             return self.promote_by_restore(id, copy);
@@ -89,7 +93,7 @@ impl<'a> TransferPlanner<'a> {
         })?;
 
         permit_volumes(state, self.who, &transfer.volumes)?;
-        Ok(transfer)
+        Ok(transfer.into())
     }
 
     /// Says how services can start on a copy that lacks some of their volumes on a lost node.
@@ -119,13 +123,15 @@ impl<'a> TransferPlanner<'a> {
     }
 
     /// Plans a promotion as the restore of a copy, which need not take all volumes in it.
-    fn promote_by_restore(&self, id: &str, copy: &VolumeCopy) -> Result<VolumeTransfer, ApiError> {
+    fn promote_by_restore(&self, id: &str, copy: &VolumeCopy) -> Result<PlannedTransfer, ApiError> {
         let mut transfer = self.plan_reinstatement(id, &copy.id)?;
         transfer.reason = copy.taken_at.map(|at| format!("its data is from {at}"));
+
+        let mut planned = PlannedTransfer::from(transfer);
         if let Some(reason) = &copy.reason {
-            transfer.warnings.push(format!("this uses the copy {} ({reason})", copy.id));
+            planned.warnings.push(format!("this uses the copy {} ({reason})", copy.id));
         }
-        Ok(transfer)
+        Ok(planned)
     }
 
     /// Returns the newest copy of a volume that is missing or was given up. There is no node to

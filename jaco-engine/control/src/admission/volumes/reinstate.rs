@@ -3,16 +3,16 @@
 
 use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
-    model::{NodeName, TransferKind, VolumeCopy, VolumeRef, VolumeTransfer},
+    model::{NodeName, VolumeCopy, VolumeRef},
 };
 use jaco_state::{
     scheduler::transfers::{refuse_new_target, refuse_target},
-    state::{DataGroup, VolumeRecord},
+    state::{DataGroup, Transfer, TransferOperation, VolumeRecord},
 };
 
 use super::{
     commands::require_lineages,
-    transfers::{TransferPlanner, find_copied, permit_volumes, refuse},
+    transfers::{PlannedTransfer, TransferPlanner, find_copied, permit_volumes, refuse},
     trash::list_trash,
 };
 
@@ -22,7 +22,7 @@ impl<'a> TransferPlanner<'a> {
         &self,
         id: &str,
         copy: Option<&str>,
-    ) -> Result<VolumeTransfer, ApiError> {
+    ) -> Result<PlannedTransfer, ApiError> {
         require_lineages(self.state, "keep deleted volumes in a trash")?;
         let mut trash = list_trash(self.state, self.who);
         trash.retain(|own| own.find_volume(id).is_some() && copy.is_none_or(|copy| copy == own.id));
@@ -40,22 +40,18 @@ impl<'a> TransferPlanner<'a> {
             return Err(refuse_substitute(id, newest));
         }
 
-        let mut transfer = self.plan_reinstatement(id, &newest.id)?;
+        let mut planned = PlannedTransfer::from(self.plan_reinstatement(id, &newest.id)?);
         if !trash.is_empty() {
-            transfer.warnings.push(format!(
+            planned.warnings.push(format!(
                 "the trash has other data of {id} too; `jaco volume list --trash` shows it, and \
                  `--copy` selects it"
             ));
         }
-        Ok(transfer)
+        Ok(planned)
     }
 
     /// Plans to turn a volume in a copy into the volume, together with those that belong to it.
-    pub(crate) fn plan_reinstatement(
-        &self,
-        id: &str,
-        copy: &str,
-    ) -> Result<VolumeTransfer, ApiError> {
+    pub(crate) fn plan_reinstatement(&self, id: &str, copy: &str) -> Result<Transfer, ApiError> {
         let state = self.state;
         require_lineages(state, "restore copies")?;
         let (copy, named) = find_copied(state, self.who, copy, id)?;
@@ -84,10 +80,9 @@ impl<'a> TransferPlanner<'a> {
             return Err(refuse(ErrorSubcode::TargetUnsuitable, message, hint));
         }
 
-        let mut transfer =
-            VolumeTransfer::new(self.seed, TransferKind::Restore, volumes, from, copy.node.clone());
+        let operation = TransferOperation::Reinstate { has_lost_source: false };
+        let mut transfer = Transfer::new(self.seed, operation, volumes, from, copy.node.clone());
         transfer.copy.clone_from(&copy.id);
-        transfer.source_copy = Some(copy.id.clone());
         transfer.consistency = copy.consistency;
         transfer.services = group.service_ids();
         Ok(transfer)

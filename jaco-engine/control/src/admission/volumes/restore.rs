@@ -4,14 +4,11 @@ use std::collections::BTreeSet;
 
 use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
-    model::{
-        CopyConsistency, Node, NodeId, NodeName, TransferKind, VolumeBackup, VolumeRef,
-        VolumeTransfer,
-    },
+    model::{CopyConsistency, Node, NodeId, NodeName, VolumeBackup, VolumeRef},
 };
 use jaco_state::{
     scheduler::transfers::{rank_targets, refuse_target},
-    state::{DataGroup, VolumeRecord},
+    state::{DataGroup, RestoreOperation, Transfer, TransferOperation, VolumeRecord},
 };
 
 use super::transfers::{NodeOption, TransferPlanner, permit_volumes, refuse};
@@ -22,6 +19,10 @@ pub(crate) struct RestoreSelection {
     /// Each backup with the volumes that it fills. It has only their data, in the same order.
     parts: Vec<(VolumeBackup, Vec<VolumeRef>)>,
     emptied: Vec<VolumeRef>,
+    /// True if damaged files may be left out.
+    pub(crate) is_partial: bool,
+    /// True if the clients of the application get the maintenance page meanwhile.
+    pub(crate) holds_clients: bool,
 }
 
 impl RestoreSelection {
@@ -51,19 +52,22 @@ impl RestoreSelection {
     }
 
     /// Returns its transfer.
-    pub(crate) fn into_transfer(self, seed: &str, from: NodeName, to: NodeName) -> VolumeTransfer {
+    pub(crate) fn into_transfer(self, seed: &str, from: NodeName, to: NodeName) -> Transfer {
         let volumes = self.list_volumes();
-        let mut transfer = VolumeTransfer::new(seed, TransferKind::Restore, volumes, from, to);
         let backups: Vec<_> = self.parts.into_iter().map(|(backup, _)| backup).collect();
-
-        transfer.total_bytes = backups.iter().map(VolumeBackup::bytes).sum();
+        let total_bytes = backups.iter().map(VolumeBackup::bytes).sum();
         let weakest = backups.iter().map(|backup| backup.consistency).min();
-        transfer.consistency = weakest.unwrap_or(CopyConsistency::Stop);
 
-        let mut backups = backups.into_iter();
-        transfer.backup = backups.next().map(Box::new);
-        transfer.further_backups = backups.collect();
-        transfer.emptied = self.emptied;
+        let operation = TransferOperation::Restore(RestoreOperation {
+            backups,
+            emptied: self.emptied,
+            is_partial: self.is_partial,
+            holds_clients: self.holds_clients,
+            has_lost_source: false,
+        });
+        let mut transfer = Transfer::new(seed, operation, volumes, from, to);
+        transfer.total_bytes = total_bytes;
+        transfer.consistency = weakest.unwrap_or(CopyConsistency::Stop);
         transfer
     }
 }
@@ -74,7 +78,7 @@ impl<'a> TransferPlanner<'a> {
         &self,
         selection: RestoreSelection,
         nearest: &NodeName,
-    ) -> Result<Vec<VolumeTransfer>, ApiError> {
+    ) -> Result<Vec<Transfer>, ApiError> {
         let state = self.state;
         let volumes = selection.list_volumes();
         permit_volumes(state, self.who, &volumes)?;
@@ -102,7 +106,8 @@ impl<'a> TransferPlanner<'a> {
         let is_foreign = |backup: &&VolumeBackup| {
             !backup.is_dump && backup.images.iter().any(|image| !images.contains(image))
         };
-        let foreign = transfer.list_backups().find(is_foreign).filter(|_| !images.is_empty());
+        let foreign =
+            transfer.operation.backups().iter().find(is_foreign).filter(|_| !images.is_empty());
         transfer.reason = foreign.map(|backup| {
             let writers = backup.images.join(", ");
             format!(

@@ -1,20 +1,20 @@
 //! Finds the hazards of a planned transfer, and what only needs a warning. Pure.
 
 use jaco_manifest::Diagnostic;
-use jaco_model::model::{CopyRole, Hazard, TransferKind, VolumeRef, VolumeTransfer};
-use jaco_state::state::{InstantGroup, State, StorageCondition};
+use jaco_model::model::{CopyRole, Hazard, VolumeRef};
+use jaco_state::state::{InstantGroup, State, StorageCondition, Transfer, TransferOperation};
 
 /// Returns the warnings and hazards of a plan.
-pub(crate) fn review_transfer(state: &State, transfer: &VolumeTransfer) -> Vec<Diagnostic> {
+pub(crate) fn review_transfer(state: &State, transfer: &Transfer) -> Vec<Diagnostic> {
     let mut review = TransferReview { state, transfer, warnings: Vec::new() };
-    match transfer.kind {
-        TransferKind::Backup => review.name_uncopyable(),
-        TransferKind::Export => review.check_export(),
-        TransferKind::Clone | TransferKind::Import => {
+    match transfer.operation {
+        TransferOperation::Backup(_) => review.name_uncopyable(),
+        TransferOperation::Export => review.check_export(),
+        TransferOperation::Clone { .. } | TransferOperation::Import { .. } => {
             review.check_filled();
             review.check_directories(transfer.filled_volumes());
         }
-        TransferKind::Restore => {
+        TransferOperation::Restore(_) | TransferOperation::Reinstate { .. } => {
             review.check_restored();
             review.check_instants();
             review.check_emptied();
@@ -22,10 +22,13 @@ pub(crate) fn review_transfer(state: &State, transfer: &VolumeTransfer) -> Vec<D
             review.check_newer_copy();
             review.check_directories(&transfer.volumes);
         }
-        TransferKind::Failover => review.check_directories(&transfer.volumes),
-        _ => {}
+        TransferOperation::Failover(_) => review.check_directories(&transfer.volumes),
+        TransferOperation::Move
+        | TransferOperation::StandingCopy { .. }
+        | TransferOperation::SafetyPoint
+        | TransferOperation::Dump(_) => {}
     }
-    if transfer.kind == TransferKind::Move || transfer.kind.is_recovery() {
+    if transfer.operation.is_move() || transfer.operation.is_recovery() {
         review.check_place_of_backups();
     }
     review.warnings
@@ -33,7 +36,7 @@ pub(crate) fn review_transfer(state: &State, transfer: &VolumeTransfer) -> Vec<D
 
 struct TransferReview<'a> {
     state: &'a State,
-    transfer: &'a VolumeTransfer,
+    transfer: &'a Transfer,
     warnings: Vec<Diagnostic>,
 }
 
@@ -94,15 +97,15 @@ impl TransferReview<'_> {
         let mut others = self.list_left_out(restored);
         // A dump is complete by itself, and never of the instant of other volumes.
         others.retain(|other| !self.state.backup_policy(other).is_dump);
-        let has_only_dumps =
-            self.transfer.backup.is_some() && self.transfer.list_backups().all(|own| own.is_dump);
+        let backups = self.transfer.operation.backups();
+        let has_only_dumps = !backups.is_empty() && backups.iter().all(|backup| backup.is_dump);
         if others.is_empty() || has_only_dumps {
             return;
         }
 
         let message = describe_left_out(restored, &others);
-        let mut stored = self.transfer.backup.iter().flat_map(|backup| &backup.volumes);
-        if stored.next().is_some_and(|stored| stored.volume.id != restored[0].id) {
+        let first = backups.first().and_then(|backup| backup.volumes.first());
+        if first.is_some_and(|stored| stored.volume.id != restored[0].id) {
             // The caller has asked for one volume under another name.
             return self.warn(message, "restore these too before the data is used");
         }
@@ -133,7 +136,7 @@ impl TransferReview<'_> {
 
     /// Asks before a volume starts empty, unless its owner has said that its data does not matter.
     fn check_emptied(&mut self) {
-        for volume in &self.transfer.emptied {
+        for volume in self.transfer.operation.emptied() {
             let id = &volume.id;
             let record = self.state.used_volume(&volume.name);
             let had_data = record.is_some_and(|record| record.confirmed)
@@ -158,7 +161,7 @@ impl TransferReview<'_> {
 
     /// Asks before the trash replaces volumes. Unlike a restore, its command does not say so.
     fn check_undeleted(&mut self) {
-        let source = self.transfer.source_copy.as_ref().and_then(|id| self.state.copy(id));
+        let source = self.transfer.source_copy().and_then(|id| self.state.copy(id));
         if source.is_none_or(|copy| copy.role != CopyRole::Trash) {
             return;
         }
@@ -178,7 +181,7 @@ impl TransferReview<'_> {
 
     /// Names a standing copy that has more of the lost data than the backup.
     fn check_newer_copy(&mut self) {
-        let Some(backup) = &self.transfer.backup else { return };
+        let Some(backup) = self.transfer.operation.backups().first() else { return };
         let Some(volume) = self.transfer.volumes.first() else { return };
         let is_at_hand = self.state.used_volume(&volume.name).is_some_and(|own| own.has_data());
         if is_at_hand && !self.state.is_down(&self.transfer.from) {
@@ -201,7 +204,7 @@ impl TransferReview<'_> {
     /// Names the volumes that go to the disk with their backups. Those with a schedule are backed
     /// up elsewhere at once.
     fn check_place_of_backups(&mut self) {
-        let VolumeTransfer { from, to, volumes, .. } = self.transfer;
+        let Transfer { from, to, volumes, .. } = self.transfer;
         let mut joining = volumes.clone();
         joining.retain(|volume| {
             let status = self.state.backup_status(&volume.name);

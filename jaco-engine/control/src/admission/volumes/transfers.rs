@@ -1,17 +1,20 @@
 //! Authorizes and plans transfers of volumes. Permissions follow the owners of the volumes.
 
+use std::num::NonZeroU32;
+
 use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
-        CopyConsistency, CopyRole, DeletionCause, DeploymentName, Feature, Node, NodeName,
-        Principal, TransferKind, VolumeCopy, VolumeKind, VolumeName, VolumeRef, VolumeSpec,
-        VolumeTransfer, key_of_directory, shares_data,
+        CopyRole, DeletionCause, DeploymentName, Feature, Node, NodeName, Principal, VolumeCopy,
+        VolumeKind, VolumeName, VolumeRef, VolumeSpec, key_of_directory, shares_data,
     },
 };
 use jaco_state::{
     command::{Command, RemoveCopy},
     scheduler::transfers::{rank_targets, refuse_new_target},
-    state::{DataGroup, State, VolumeRecord, is_host_path},
+    state::{
+        CloneDestination, DataGroup, State, Transfer, TransferOperation, VolumeRecord, is_host_path,
+    },
 };
 
 use super::{
@@ -128,6 +131,19 @@ impl NodeOption {
             Self::To => "choose one with `--to`",
             Self::Absent => "`jaco volume export --from NODE` saves the data of one node",
         }
+    }
+}
+
+/// A transfer that has not been submitted, with the warnings that only the caller gets.
+#[derive(Debug, Clone)]
+pub(crate) struct PlannedTransfer {
+    pub(crate) transfer: Transfer,
+    pub(crate) warnings: Vec<String>,
+}
+
+impl From<Transfer> for PlannedTransfer {
+    fn from(transfer: Transfer) -> Self {
+        Self { transfer, warnings: Vec::new() }
     }
 }
 
@@ -272,7 +288,7 @@ impl<'a> TransferPlanner<'a> {
 
     /// Returns a move of a volume's group for each node that may take it, the best first. There is
     /// at least one.
-    pub(crate) fn plan_moves(&self, seed: &VolumeRecord) -> Result<Vec<VolumeTransfer>, ApiError> {
+    pub(crate) fn plan_moves(&self, seed: &VolumeRecord) -> Result<Vec<Transfer>, ApiError> {
         let state = self.state;
         let group = state.data_group(seed);
         let from = state.node_name(seed.volume.node);
@@ -292,9 +308,9 @@ impl<'a> TransferPlanner<'a> {
             } else if let Some(reason) = refuse_new_target(state, &group, node) {
                 reasons.push(reason);
             } else {
-                let mut transfer = VolumeTransfer::new(
+                let mut transfer = Transfer::new(
                     &format!("{} {ids}", self.seed),
-                    TransferKind::Move,
+                    TransferOperation::Move,
                     group.volumes.clone(),
                     from.clone(),
                     node.name.clone(),
@@ -319,23 +335,21 @@ impl<'a> TransferPlanner<'a> {
         Ok(moves)
     }
 
-    /// Plans the export of a volume, or of one of its copies.
-    pub(crate) fn plan_export(
+    /// Plans the export of a volume.
+    pub(crate) fn plan_export(&self, id: &str) -> Result<Transfer, ApiError> {
+        let (volume, node) = self.find_single(id, NodeOption::From)?;
+        let mut transfer =
+            Transfer::new(self.seed, TransferOperation::Export, vec![volume], node.clone(), node);
+        transfer.consistency = self.state.copy_policy(&transfer.volumes).consistency;
+        Ok(transfer)
+    }
+
+    /// Finds a volume in a copy that a clone reads.
+    fn find_cloned_copy(
         &self,
         id: &str,
-        copy: Option<&str>,
-    ) -> Result<VolumeTransfer, ApiError> {
-        let plan = |volume: VolumeRef, node: NodeName| {
-            VolumeTransfer::new(self.seed, TransferKind::Export, vec![volume], node.clone(), node)
-        };
-
-        let Some(copy) = copy else {
-            let (volume, node) = self.find_single(id, NodeOption::From)?;
-            let mut transfer = plan(volume, node);
-            transfer.consistency = self.state.copy_policy(&transfer.volumes).consistency;
-            return Ok(transfer);
-        };
-
+        copy: &str,
+    ) -> Result<(&'a VolumeCopy, &'a VolumeRef), ApiError> {
         let (copy, volume) = find_copied(self.state, self.who, copy, id)?;
         if let Some(from) = self.from
             && from.name != copy.node
@@ -347,10 +361,7 @@ impl<'a> TransferPlanner<'a> {
             return Err(ApiError::new(ErrorCode::ValidationFailed, message));
         }
 
-        let mut transfer = plan(volume.clone(), copy.node.clone());
-        transfer.consistency = copy.consistency;
-        transfer.source_copy = Some(copy.id.clone());
-        Ok(transfer)
+        Ok((copy, volume))
     }
 
     /// Plans a clone, which reads like an export and writes like an import.
@@ -359,12 +370,16 @@ impl<'a> TransferPlanner<'a> {
         id: &str,
         copy: Option<&str>,
         destination: &str,
-    ) -> Result<VolumeTransfer, ApiError> {
-        let mut transfer = self.plan_export(id, copy)?;
-        let import = self.plan_import(destination, &transfer.from)?;
+    ) -> Result<Transfer, ApiError> {
+        let copied = copy.map(|copy| self.find_cloned_copy(id, copy)).transpose()?;
+        let (volume, from) = match copied {
+            Some((copy, volume)) => (volume.clone(), copy.node.clone()),
+            None => self.find_single(id, NodeOption::From)?,
+        };
+        let import = self.plan_import(destination, &from, None)?;
+        let filled = import.volumes[0].clone();
 
-        let is_same_volume = import.volumes == transfer.volumes && import.to == transfer.from;
-        if is_same_volume && copy.is_none() {
+        if filled == volume && import.to == from && copy.is_none() {
             return Err(refuse(
                 ErrorSubcode::TargetUnsuitable,
                 format!("cannot clone {id} into itself"),
@@ -372,18 +387,24 @@ impl<'a> TransferPlanner<'a> {
             ));
         }
 
-        transfer.kind = TransferKind::Clone;
-        transfer.to = import.to;
-        transfer.destination = import.destination;
+        let operation = TransferOperation::Clone {
+            source_copy: copied.map(|(copy, _)| copy.id.clone()),
+            destination: CloneDestination::Volume(filled),
+        };
+        let mut transfer = Transfer::new(self.seed, operation, vec![volume], from, import.to);
+        transfer.consistency = match copied {
+            Some((copy, _)) => copy.consistency,
+            None => self.state.copy_policy(&transfer.volumes).consistency,
+        };
         transfer.services = import.services;
         Ok(transfer)
     }
 
     /// Lists the other volumes that an export or a clone could read at the same instant.
-    fn list_companions(&self, transfer: &VolumeTransfer) -> Vec<VolumeRef> {
+    fn list_companions(&self, transfer: &Transfer) -> Vec<VolumeRef> {
         let state = self.state;
         let named = &transfer.volumes[0];
-        let copy = transfer.source_copy.as_ref().and_then(|id| state.copy(id));
+        let copy = transfer.source_copy().and_then(|id| state.copy(id));
         let record = match copy {
             Some(_) => state.used_volume(&named.name),
             None => state.live_volume(&named.name, &transfer.from),
@@ -403,7 +424,7 @@ impl<'a> TransferPlanner<'a> {
     }
 
     /// Adds the volumes to an export that must be of one instant with its own.
-    pub(crate) fn extend_export(&self, transfer: &mut VolumeTransfer) -> Result<(), ApiError> {
+    pub(crate) fn extend_export(&self, transfer: &mut Transfer) -> Result<(), ApiError> {
         require_lineages(self.state, "export several volumes together")?;
         let companions = self.list_companions(transfer);
         permit_volumes(self.state, self.who, &companions)?;
@@ -415,9 +436,12 @@ impl<'a> TransferPlanner<'a> {
 
     /// Adds the volumes to a clone that must be of one instant with its own. Each goes into the
     /// volume with its key, so the clone itself must keep its key.
-    pub(crate) fn extend_clone(&self, transfer: &mut VolumeTransfer) {
+    pub(crate) fn extend_clone(
+        &self,
+        PlannedTransfer { transfer, warnings }: &mut PlannedTransfer,
+    ) {
         let state = self.state;
-        let Some(first) = transfer.destination.clone() else { return };
+        let Some(first) = transfer.filled_volumes().first().cloned() else { return };
         let keeps_key = find_key(&first) == find_key(&transfer.volumes[0]);
         if !keeps_key || !state.supports(Feature::DataLineage) {
             return;
@@ -429,25 +453,27 @@ impl<'a> TransferPlanner<'a> {
         for companion in self.list_companions(transfer) {
             let id = format!("{}/{}", first.deployment, find_key(&companion));
             let import = permit_volumes(state, self.who, [&companion])
-                .and_then(|()| planner.plan_import(&id, &transfer.to));
+                .and_then(|()| planner.plan_import(&id, &transfer.to, None));
             match import {
                 Ok(import) => {
                     transfer.volumes.push(companion);
                     transfer.services.extend(import.services);
-                    destinations.extend(import.destination);
+                    destinations.extend(import.volumes);
                 }
-                Err(error) => transfer.warnings.push(format!(
+                Err(error) => warnings.push(format!(
                     "the clone leaves out {}, to which the same container writes: {}",
                     companion.id, error.message
                 )),
             }
         }
 
-        if destinations.len() > 1 {
-            transfer.destinations = destinations;
+        if let TransferOperation::Clone { destination, .. } = &mut transfer.operation
+            && destinations.len() > 1
+        {
+            *destination = CloneDestination::Group(destinations);
             transfer.services.sort();
             transfer.services.dedup();
-            if transfer.source_copy.is_none() {
+            if transfer.source_copy().is_none() {
                 transfer.consistency = state.copy_policy(&transfer.volumes).consistency;
             }
         }
@@ -459,7 +485,8 @@ impl<'a> TransferPlanner<'a> {
         &self,
         id: &str,
         nearest: &NodeName,
-    ) -> Result<VolumeTransfer, ApiError> {
+        strip_components: Option<NonZeroU32>,
+    ) -> Result<Transfer, ApiError> {
         let (volume, to) = match self.find_single(id, NodeOption::To) {
             Err(error) if error.code == ErrorCode::VolumeNotFound => {
                 self.plan_volume(id, nearest).ok_or(error)?
@@ -474,17 +501,11 @@ impl<'a> TransferPlanner<'a> {
             .live_volume(&volume.name, &to)
             .into_iter()
             .flat_map(|record| self.state.dependants_of_volume(record));
-        let mut transfer = VolumeTransfer::new(
-            self.seed,
-            TransferKind::Import,
-            vec![volume.clone()],
-            to.clone(),
-            to,
-        );
+        let operation = TransferOperation::Import { strip_components };
+        let mut transfer =
+            Transfer::new(self.seed, operation, vec![volume.clone()], to.clone(), to);
         transfer.services =
             users.map(|(deployment, service, _)| format!("{deployment}/{service}")).collect();
-        transfer.destination = Some(volume);
-        transfer.consistency = CopyConsistency::Stop;
         Ok(transfer)
     }
 

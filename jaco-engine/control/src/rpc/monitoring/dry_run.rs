@@ -9,13 +9,13 @@ use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         Availability, DeletionCause, Feature, Hazard, NodeName, OperatorAction, Principal, Role,
-        TransferKind, VolumeId, VolumeTransfer,
+        TransferKind, VolumeId,
     },
     pb,
 };
 use jaco_state::{
     command::{Command, StartTransfer, UpdateMode},
-    state::{CommitApproval, State},
+    state::{CommitApproval, State, Transfer},
     updates::UpdateSelection,
 };
 
@@ -275,10 +275,7 @@ impl<'a> DryRun<'a> {
         Ok(commands)
     }
 
-    async fn plan_transfers(
-        &self,
-        action: &OperatorAction,
-    ) -> Result<Vec<VolumeTransfer>, ApiError> {
+    async fn plan_transfers(&self, action: &OperatorAction) -> Result<Vec<Transfer>, ApiError> {
         use OperatorAction as Action;
 
         let seed = uuid::Uuid::new_v4().to_string();
@@ -334,6 +331,7 @@ impl<'a> DryRun<'a> {
                 return Err(ApiError::new(ErrorCode::VersionMismatch, message));
             }
         };
-        TransferService(Arc::clone(self.api)).plan(&planner, &request).await
+        let planned = TransferService(Arc::clone(self.api)).plan(&planner, &request).await?;
+        Ok(planned.into_iter().map(|planned| planned.transfer).collect())
     }
 }

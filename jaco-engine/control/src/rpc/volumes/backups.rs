@@ -253,7 +253,7 @@ fn refuse_if_needed(state: &State, id: &str, backup: &VolumeBackup) -> Result<()
     }
 
     let mut open = state.transfers().filter(|transfer| transfer.is_undecided());
-    if open.any(|transfer| transfer.list_backups().any(|read| read.id == backup.id)) {
+    if open.any(|transfer| transfer.operation.backups().iter().any(|read| read.id == backup.id)) {
         let error = ApiError::new(ErrorCode::Conflict, format!("a restore is reading {subject}"));
         return Err(error.with("hint", "wait for it with `jaco volume transfers --wait`"));
     }

@@ -8,7 +8,7 @@ use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         Actor, Availability, DeploymentName, DeploymentState, DrillResult, DrillStage, Health,
-        Identity, NodeId, NodeName, Principal, Role, TransferPhase, VolumeRef, VolumeTransfer,
+        Identity, NodeId, NodeName, Principal, Role, TransferPhase, VolumeRef,
     },
 };
 use jaco_state::{
@@ -17,7 +17,7 @@ use jaco_state::{
         TransferEvent, UpdateMode,
     },
     scheduler::transfers::{rank_targets, refuse_target},
-    state::State,
+    state::{State, Transfer},
     summary,
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -120,7 +120,7 @@ impl DrillRun<'_> {
         let copy = DrillCopy::new(&self.state(), keyring, self.deployment)?;
         self.result.left_out = copy.left_out.iter().map(ToString::to_string).collect();
         for restore in self.plan_restores(&copy).await? {
-            let oldest = restore.list_backups().map(|backup| backup.taken_at);
+            let oldest = restore.operation.backups().iter().map(|backup| backup.taken_at);
             self.result.backed_up_at = oldest.chain(self.result.backed_up_at).min();
             self.restore(restore).await?;
         }
@@ -134,7 +134,7 @@ impl DrillRun<'_> {
     }
 
     /// Plans a restore for each group of volumes, preferably away from production.
-    async fn plan_restores(&self, copy: &DrillCopy) -> Result<Vec<VolumeTransfer>, ApiError> {
+    async fn plan_restores(&self, copy: &DrillCopy) -> Result<Vec<Transfer>, ApiError> {
         let state = &*self.state();
         let who = &Principal {
             identity: Identity::system(),
@@ -187,8 +187,8 @@ impl DrillRun<'_> {
         Ok(restores)
     }
 
-    async fn restore(&self, restore: VolumeTransfer) -> Result<(), ApiError> {
-        let stored = restore.list_backups().flat_map(|backup| &backup.volumes);
+    async fn restore(&self, restore: Transfer) -> Result<(), ApiError> {
+        let stored = restore.operation.backups().iter().flat_map(|backup| &backup.volumes);
         let volumes = VolumeRef::join(&Vec::from_iter(stored.map(|own| own.volume.clone())));
         let id = restore.id.clone();
         let node = restore.to.clone();
@@ -275,7 +275,7 @@ impl DrillRun<'_> {
         // Without the lease, the name is free, or belongs to an operator's deployment.
         let Some(lease) = state.preview(name) else { return Ok(true) };
 
-        let fills_copy = |transfer: &&VolumeTransfer| {
+        let fills_copy = |transfer: &&Transfer| {
             transfer.is_undecided() && transfer.volumes.iter().any(|own| own.deployment == *name)
         };
         if let Some(transfer) = state.transfers().find(fills_copy) {

@@ -5,15 +5,15 @@ use std::num::NonZeroU32;
 use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
-    model::{Node, TransferKind, VolumeTransfer},
+    model::{Node, TransferKind},
     pb,
 };
-use jaco_state::state::VolumeRecord;
+use jaco_state::state::{Transfer, TransferOperation, VolumeRecord};
 
 use super::{data::reach_volume_data, transfers::TransferService};
 use crate::admission::{
-    NodeOption, TransferPlanner, check_transfer_options, permit_unlimited, permit_volumes,
-    require_lineages,
+    NodeOption, PlannedTransfer, TransferPlanner, check_transfer_options, permit_unlimited,
+    permit_volumes, require_lineages,
 };
 
 fn refuse_volumes() -> ApiError {
@@ -26,7 +26,7 @@ impl TransferService {
         &self,
         planner: &TransferPlanner<'_>,
         request: &pb::StartTransfersRequest,
-    ) -> Result<Vec<VolumeTransfer>, ApiError> {
+    ) -> Result<Vec<PlannedTransfer>, ApiError> {
         planner.require_feature()?;
         let kind = parse("kind", &request.kind)?;
         check_transfer_options(kind, request)?;
@@ -43,36 +43,37 @@ impl TransferService {
             (None, _) => return Err(refuse_volumes()),
         };
 
-        let planned = match kind {
+        let mut planned = match kind {
             TransferKind::Move => {
                 let record = planner.find(id, NodeOption::From)?;
-                return Ok(vec![self.plan_move(planner, record).await?]);
+                return Ok(vec![self.plan_move(planner, record).await?.into()]);
             }
             TransferKind::Restore => match request.copy.as_deref() {
                 copy if request.trash => planner.plan_undelete(id, copy)?,
-                Some(copy) => planner.plan_reinstatement(id, copy)?,
+                Some(copy) => planner.plan_reinstatement(id, copy)?.into(),
                 None => return Ok(vec![self.plan_restore(planner, id, request).await?]),
             },
-            TransferKind::Backup => planner.plan_backup(id, self.0.clock.now())?,
+            TransferKind::Backup => planner.plan_backup(id, self.0.clock.now())?.into(),
             TransferKind::Failover => planner.plan_promotion(id, self.0.clock.now())?,
             TransferKind::Export => {
-                let mut export = planner.plan_export(id, None)?;
+                let mut export = planner.plan_export(id)?;
                 if request.group {
                     planner.extend_export(&mut export)?;
                 }
-                export
+                export.into()
             }
             TransferKind::Import => {
-                let mut import = planner.plan_import(id, &self.0.node)?;
-                import.strip_components = NonZeroU32::new(request.strip_components);
-                if import.strip_components.is_some() {
+                let strip_components = NonZeroU32::new(request.strip_components);
+                let import = planner.plan_import(id, &self.0.node, strip_components)?;
+                if strip_components.is_some() {
                     require_lineages(planner.state, "strip directories from an archive")?;
                 }
-                import
+                import.into()
             }
             TransferKind::Clone => {
                 let destination = request.destination.as_deref().ok_or_else(refuse_volumes)?;
-                let mut clone = planner.plan_clone(id, request.copy.as_deref(), destination)?;
+                let clone = planner.plan_clone(id, request.copy.as_deref(), destination)?;
+                let mut clone = PlannedTransfer::from(clone);
                 if !request.only {
                     planner.extend_clone(&mut clone);
                 }
@@ -80,8 +81,9 @@ impl TransferService {
             }
             _ => return Err(refuse_volumes()),
         };
-        planner.state.check_pending_deletion(&planned)?;
-        Ok(vec![self.check_nodes(vec![planned]).await?])
+        planner.state.check_pending_deletion(&planned.transfer)?;
+        planned.transfer = self.check_nodes(vec![planned.transfer]).await?;
+        Ok(vec![planned])
     }
 
     /// Plans a move for each group of a node. Volumes that no service needs elsewhere stay if they cannot move.
@@ -89,7 +91,7 @@ impl TransferService {
         &self,
         planner: &TransferPlanner<'_>,
         node: &Node,
-    ) -> Result<Vec<VolumeTransfer>, ApiError> {
+    ) -> Result<Vec<PlannedTransfer>, ApiError> {
         permit_unlimited(planner.who)?;
 
         let mut records: Vec<_> = planner.state.local_volumes_on(node.id).collect();
@@ -101,7 +103,7 @@ impl TransferService {
                     records.retain(|other| {
                         transfer.volumes.iter().all(|volume| volume.name != other.volume.name)
                     });
-                    moves.push(transfer);
+                    moves.push(transfer.into());
                 }
                 Err(error) if planner.state.dependants_of_volume(record).next().is_none() => {
                     let volume = planner.state.volume_id(record);
@@ -118,10 +120,10 @@ impl TransferService {
         &self,
         planner: &TransferPlanner<'_>,
         record: &VolumeRecord,
-    ) -> Result<VolumeTransfer, ApiError> {
+    ) -> Result<Transfer, ApiError> {
         let volume = planner.state.volume_ref(record);
-        let is_same = |t: &&VolumeTransfer| {
-            t.kind == TransferKind::Move
+        let is_same = |t: &&Transfer| {
+            t.operation.is_move()
                 && t.is_undecided()
                 && t.volumes.contains(&volume)
                 && planner.to.is_none_or(|to| to.name == t.to)
@@ -137,13 +139,14 @@ impl TransferService {
     /// Measures the source, and returns the first of the alternatives whose target accepts it.
     pub(in crate::rpc) async fn check_nodes(
         &self,
-        alternatives: Vec<VolumeTransfer>,
-    ) -> Result<VolumeTransfer, ApiError> {
+        alternatives: Vec<Transfer>,
+    ) -> Result<Transfer, ApiError> {
         let first = alternatives.first().expect("a plan has a target");
         let mut measured = first.clone();
 
         // A recovery works without its source, and the size of a dump is unknown until it has run.
-        if !first.kind.is_recovery() && first.kind != TransferKind::Dump {
+        let is_dump = matches!(first.operation, TransferOperation::Dump(_));
+        if !first.operation.is_recovery() && !is_dump {
             let estimate = reach_volume_data(&self.0, &first.from)?
                 .measure(first)
                 .await
@@ -167,7 +170,7 @@ impl TransferService {
         Err(errors.swap_remove(0).or_subcode(ErrorSubcode::TargetUnsuitable))
     }
 
-    async fn check_target(&self, planned: &VolumeTransfer) -> Result<(), ApiError> {
+    async fn check_target(&self, planned: &Transfer) -> Result<(), ApiError> {
         reach_volume_data(&self.0, &planned.to)?.check_target(planned).await
     }
 }

@@ -4,11 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
-    model::VolumeTransfer,
     pb::{self, transfer_progress_server::TransferProgress},
 };
 use jaco_raft::watch::StateWatch;
-use jaco_state::state::State;
+use jaco_state::state::{State, Transfer};
 use tonic::{Request, Response, Status};
 
 use super::transfers::{TransferService, add_progress, is_visible};
@@ -65,7 +64,7 @@ struct TransferFollower {
 
 impl TransferFollower {
     /// Returns the transfer from the newest state. Another team's transfer counts as unknown.
-    fn find(&self) -> Result<VolumeTransfer, ApiError> {
+    fn find(&self) -> Result<Transfer, ApiError> {
         match self.states.newest().transfer(&self.id) {
             Some(transfer) if is_visible(transfer, &self.visible) => Ok(transfer.clone()),
             _ => {

@@ -2,16 +2,18 @@
 
 use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
-    model::{DeploymentName, Feature, Timestamp, TransferKind, VolumeRef, VolumeTransfer},
+    model::{DeploymentName, Feature, Timestamp, VolumeRef},
     pb,
 };
-use jaco_state::state::State;
+use jaco_state::state::{State, Transfer};
 
 use super::{
     catalog::{BackupCatalog, BackupQuery, ChosenBackup},
     transfers::TransferService,
 };
-use crate::admission::{RestoreSelection, TransferPlanner, permit_change, require_feature};
+use crate::admission::{
+    PlannedTransfer, RestoreSelection, TransferPlanner, permit_change, require_feature,
+};
 
 /// A restore whose volumes are being chosen.
 #[derive(Default)]
@@ -60,9 +62,9 @@ async fn find_newest(
     }
 }
 
-fn find_running_restore<'a>(state: &'a State, volume: &VolumeRef) -> Option<&'a VolumeTransfer> {
+fn find_running_restore<'a>(state: &'a State, volume: &VolumeRef) -> Option<&'a Transfer> {
     state.transfers().find(|transfer| {
-        transfer.kind == TransferKind::Restore
+        transfer.operation.is_restore()
             && transfer.is_undecided()
             && transfer.volumes.contains(volume)
     })
@@ -76,7 +78,7 @@ impl TransferService {
         planner: &TransferPlanner<'_>,
         id: &str,
         request: &pb::StartTransfersRequest,
-    ) -> Result<VolumeTransfer, ApiError> {
+    ) -> Result<PlannedTransfer, ApiError> {
         let state = planner.state;
         let at = request.at.map(Timestamp);
         let query =
@@ -102,7 +104,7 @@ impl TransferService {
         planner: &TransferPlanner<'_>,
         deployment: &DeploymentName,
         request: &pb::StartTransfersRequest,
-    ) -> Result<Vec<VolumeTransfer>, ApiError> {
+    ) -> Result<Vec<PlannedTransfer>, ApiError> {
         let state = planner.state;
         permit_change(planner.who, deployment)?;
         require_feature(state, Feature::ApplicationRecovery, "restores of whole deployments")?;
@@ -121,7 +123,7 @@ impl TransferService {
         let mut warnings = Vec::new();
         for mut group in planner.divide_into_groups(volumes) {
             if let Some(running) = find_running_restore(state, &group[0]).filter(|_| request.lost) {
-                restores.push(running.clone());
+                restores.push(PlannedTransfer::from(running.clone()));
                 continue;
             }
 
@@ -134,15 +136,17 @@ impl TransferService {
                 continue;
             }
 
-            let planner = TransferPlanner { seed: &seed, ..*planner };
-            let mut restore = self.place_restore(&planner, draft, request, &restores).await?;
             // The loss of some data need not keep an application from serving.
-            restore.holds_clients = !request.lost || state.awaits_recovery(deployment);
+            draft.selection.holds_clients = !request.lost || state.awaits_recovery(deployment);
+            let planner = TransferPlanner { seed: &seed, ..*planner };
+            let restore = self.place_restore(&planner, draft, request, &restores).await?;
             restores.push(restore);
         }
 
         // A dump is the most likely to fail, and should do so before anything is replaced.
-        restores.sort_by_key(|restore| !restore.list_backups().any(|backup| backup.is_dump));
+        restores.sort_by_key(|restore| {
+            !restore.transfer.operation.backups().iter().any(|backup| backup.is_dump)
+        });
 
         match restores.first_mut() {
             Some(first) => first.warnings.append(&mut warnings),
@@ -160,22 +164,22 @@ impl TransferService {
     async fn place_restore(
         &self,
         planner: &TransferPlanner<'_>,
-        draft: RestoreDraft,
+        mut draft: RestoreDraft,
         request: &pb::StartTransfersRequest,
-        planned: &[VolumeTransfer],
-    ) -> Result<VolumeTransfer, ApiError> {
+        planned: &[PlannedTransfer],
+    ) -> Result<PlannedTransfer, ApiError> {
+        draft.selection.is_partial = request.partial;
         let mut alternatives = planner.plan_restore(draft.selection, &self.0.node)?;
         // After the loss of many hosts, all data would otherwise go to the one that is emptiest now.
         alternatives.sort_by_cached_key(|alternative| {
+            let planned = planned.iter().map(|other| &other.transfer);
             let others = planner.state.transfers().chain(planned);
-            let recoveries = others.filter(|own| own.kind.is_recovery() && own.is_undecided());
+            let recoveries = others.filter(|own| own.operation.is_recovery() && own.is_undecided());
             recoveries.filter(|own| own.to == alternative.to).count()
         });
 
-        let mut restore = self.check_nodes(alternatives).await?;
-        planner.state.check_pending_deletion(&restore)?;
-        restore.is_partial = request.partial;
-        restore.warnings.extend(draft.warnings);
-        Ok(restore)
+        let transfer = self.check_nodes(alternatives).await?;
+        planner.state.check_pending_deletion(&transfer)?;
+        Ok(PlannedTransfer { transfer, warnings: draft.warnings })
     }
 }

@@ -7,14 +7,14 @@ use jaco_manifest::Diagnostic;
 use jaco_model::{
     error::{ApiError, ErrorSubcode},
     model::{
-        AuditType, CopyRole, DeletionCause, Principal, Timestamp, TransferKind, TransferPhase,
-        VolumeCopy, VolumeRef, VolumeTransfer,
+        AuditType, CopyRole, DeletionCause, Principal, Timestamp, TransferPhase, VolumeCopy,
+        VolumeRef,
     },
     pb::{self, volume_transfers_server::VolumeTransfers},
 };
 use jaco_state::{
     command::{AdvanceTransfer, Command, RecordAudit, RemoveCopy, StartTransfer, TransferEvent},
-    state::State,
+    state::{State, Transfer},
     summary,
 };
 use tonic::{Request, Response, Status, Streaming};
@@ -27,8 +27,8 @@ use super::{
 };
 use crate::{
     admission::{
-        TransferPlanner, VisibleDeployments, find_copied, permit_unlimited, permit_volumes,
-        review_transfer,
+        PlannedTransfer, TransferPlanner, VisibleDeployments, find_copied, permit_unlimited,
+        permit_volumes, review_transfer,
     },
     rpc::{
         Api, Membership,
@@ -74,32 +74,31 @@ impl VolumeTransfers for TransferService {
         let allowed = AllowedHazards::parse(&request.allow)?;
         let mut transfers = self.plan(&planner, &request).await?;
 
-        for transfer in &mut transfers {
+        for PlannedTransfer { transfer, warnings } in &mut transfers {
             let found = review_transfer(&state, transfer);
             if !request.dry_run {
                 allowed.check_action("continue", &found)?;
             }
-            transfer.warnings.extend(found.into_iter().map(describe_warning));
+            warnings.extend(found.into_iter().map(describe_warning));
         }
 
         if !request.dry_run {
-            for transfer in &transfers {
+            for PlannedTransfer { transfer, .. } in &transfers {
                 let command = Command::StartTransfer(Box::new(StartTransfer(transfer.clone())));
                 membership.submit(&who, &transfer.id, command).await?;
                 // These have an order, and the queue knows only the millisecond of each.
-                if transfer.holds_clients {
+                if transfer.operation.holds_clients() {
                     tokio::time::sleep(Duration::from_millis(1)).await;
                 }
             }
         }
 
         let state = membership.state.newest();
-        let transfers = transfers.into_iter().map(|planned| {
-            let mut started = state.transfer(&planned.id).unwrap_or(&planned).clone();
+        let transfers = transfers.into_iter().map(|PlannedTransfer { transfer, warnings }| {
+            let mut started = state.transfer(&transfer.id).unwrap_or(&transfer).clone();
             // The state does not keep the warnings of a plan.
-            started.reason = started.reason.or(planned.reason);
-            started.warnings = planned.warnings;
-            started.into()
+            started.reason = started.reason.or(transfer.reason);
+            pb::VolumeTransfer { warnings, ..started.into() }
         });
         Ok(Response::new(pb::StartTransfersResponse { transfers: transfers.collect() }))
     }
@@ -114,7 +113,7 @@ impl VolumeTransfers for TransferService {
         let mut transfers: Vec<_> =
             state.transfers().filter(|transfer| is_visible(transfer, &visible)).cloned().collect();
         // Released clients cannot read this kind. The status of its deployment shows it.
-        transfers.retain(|transfer| transfer.kind != TransferKind::SafetyPoint);
+        transfers.retain(|transfer| !transfer.operation.is_safety_point());
         transfers.sort_by_key(|transfer| transfer.started_at);
 
         // Released clients cannot read the role of the trash, which has a list of its own.
@@ -263,8 +262,8 @@ async fn audit_download(
 }
 
 /// Returns whether the caller may see all volumes of a transfer and of its backup.
-pub(super) fn is_visible(transfer: &VolumeTransfer, visible: &VisibleDeployments) -> bool {
-    let stored = transfer.list_backups().flat_map(|backup| &backup.volumes);
+pub(super) fn is_visible(transfer: &Transfer, visible: &VisibleDeployments) -> bool {
+    let stored = transfer.operation.backups().iter().flat_map(|backup| &backup.volumes);
     let mut volumes = transfer.all_volumes().chain(stored.map(|stored| &stored.volume));
     volumes.all(|volume| visible.includes(&volume.deployment))
 }
@@ -282,7 +281,7 @@ fn find_transfer<'a>(
     state: &'a State,
     who: &Principal,
     id: &str,
-) -> Result<&'a VolumeTransfer, ApiError> {
+) -> Result<&'a Transfer, ApiError> {
     let newest_of_volume = || {
         let running = state.transfers().filter(|transfer| !transfer.has_ended());
         running
@@ -301,12 +300,12 @@ fn find_transfer<'a>(
 
 /// Adds what only the working node knows about a running transfer. The state has no progress,
 /// because every update would be an entry in the log.
-pub(super) async fn add_progress(api: &Arc<Api>, transfer: &mut VolumeTransfer) {
+pub(super) async fn add_progress(api: &Arc<Api>, transfer: &mut Transfer) {
     if transfer.has_ended() || transfer.has_succeeded() {
         return;
     }
 
-    let is_at_target = transfer.kind.is_recovery()
+    let is_at_target = transfer.operation.is_recovery()
         || matches!(transfer.phase, TransferPhase::Archiving | TransferPhase::Installing);
     let node = if is_at_target { &transfer.to } else { transfer.interrupted_volumes().0 };
 

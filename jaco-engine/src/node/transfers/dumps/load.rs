@@ -9,8 +9,9 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use jaco_control::{admission::starts_database, rpc::VolumeChunks};
 use jaco_model::{
     error::{ApiError, ErrorSubcode},
-    model::{Hook, VolumeBackup, VolumeTransfer, transferred_volume_name},
+    model::{Hook, VolumeBackup, transferred_volume_name},
 };
+use jaco_state::state::Transfer;
 use jaco_volumes::Mirror;
 use tokio_util::{io::StreamReader, sync::CancellationToken};
 
@@ -23,8 +24,8 @@ use crate::node::transfers::{
     NodeTransfers,
     error::TransferError,
     files::{BlockingStream, FileWorker},
-    operation::{RestorePart, RestorePlan},
     recovery::ByteCounter,
+    restore_plan::{RestorePart, RestorePlan},
 };
 
 /// The way in which a dump becomes files.
@@ -63,7 +64,7 @@ impl NodeTransfers {
     /// Fills the root of a copy from a dump.
     pub(in crate::node::transfers) async fn load_dump(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         part: &RestorePart,
         mirror: &FileWorker<Mirror>,
         count: ByteCounter,

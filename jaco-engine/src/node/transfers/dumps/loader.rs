@@ -9,13 +9,13 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use jaco_control::rpc::{VolumeChunks, fetch_content};
 use jaco_model::model::{
     ContainerSpec, ExecCommand, Healthcheck, Hook, Mount, MountSource, TransferPhase,
-    VolumeTransfer, transferred_volume_name,
+    transferred_volume_name,
 };
 use jaco_runtime::{
     container::{ContainerLogQuery, ContainerRequest, Exec, Labels, RuntimeError, VolumeRequest},
     reconcile::{KnownSecrets, OutputTail},
 };
-use jaco_state::assignment::gather_files;
+use jaco_state::{assignment::gather_files, state::Transfer};
 use jaco_volumes::Mirror;
 use tokio::{
     io::AsyncWriteExt as _,
@@ -108,7 +108,7 @@ impl NodeTransfers {
     /// Loads a dump in a container of its service, and makes the result a root of a copy.
     pub(super) async fn run_loader(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         job: &LoadJob,
         dump: VolumeChunks,
         root: String,
@@ -151,7 +151,7 @@ impl NodeTransfers {
     /// Fetches the image and the files of a loader, and describes its container.
     async fn prepare_loader(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         service: &WritingService,
         scratch: &str,
     ) -> Result<ContainerRequest, TransferError> {
@@ -192,7 +192,7 @@ impl NodeTransfers {
     /// scratch volume, so a database that needs two volumes fails, instead of losing one of them.
     async fn replace_mount(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         service: &WritingService,
         mount: &Mount,
         scratch: &str,

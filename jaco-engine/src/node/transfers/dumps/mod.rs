@@ -21,9 +21,10 @@ use jaco_control::rpc::{
 };
 use jaco_model::{
     error::ApiError,
-    model::{DumpPreset, Hook, VolumeBackup, VolumeTransfer},
+    model::{DumpPreset, Hook, VolumeBackup},
 };
 use jaco_runtime::reconcile::{KnownSecrets, OutputTail};
+use jaco_state::state::Transfer;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::{io::StreamReader, sync::CancellationToken};
 
@@ -78,7 +79,7 @@ impl NodeTransfers {
     /// Runs the dump command in the writer of a transfer's volume, and returns its output.
     pub(super) async fn start_dump(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
     ) -> Result<VolumeChunks, TransferError> {
         let DumpCommand { container, hook, program, secrets } =
             self.find_dump_command(transfer).await?;
@@ -99,10 +100,7 @@ impl NodeTransfers {
         Ok(require_end(items))
     }
 
-    async fn find_dump_command(
-        &self,
-        transfer: &VolumeTransfer,
-    ) -> Result<DumpCommand, TransferError> {
+    async fn find_dump_command(&self, transfer: &Transfer) -> Result<DumpCommand, TransferError> {
         let writers = self.list_writers(&transfer.volumes).await?;
         let state = self.state();
         let Some(volume) = transfer.volumes.first() else {
@@ -139,7 +137,7 @@ impl NodeTransfers {
     /// fails once the work has `ended`.
     pub(super) fn request_dump(
         &self,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         ended: CancellationToken,
     ) -> impl Read + Send + use<> {
         let api = Arc::clone(&self.api);

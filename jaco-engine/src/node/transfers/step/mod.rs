@@ -10,19 +10,16 @@ mod tests;
 use std::time::Duration;
 
 use jaco_model::model::{
-    CopyConsistency, CopyRole, FILE_VOLUME_PREFIX, NodeName, TransferKind, TransferPhase,
-    VolumeCopy, VolumeRef, VolumeTransfer, transferred_volume_name,
+    CopyConsistency, CopyRole, FILE_VOLUME_PREFIX, NodeName, TransferPhase, VolumeCopy, VolumeRef,
+    transferred_volume_name,
 };
 use jaco_state::{
     command::TransferEvent,
     scheduler::failover::{MeasureOutage, find_takeover_obstacle},
-    state::State,
+    state::{CopyOrigin, State, Transfer, TransferOperation},
 };
 
-use super::{
-    error::TransferError,
-    operation::{CopyOrigin, RestorePlan, TransferOperation},
-};
+use super::{error::TransferError, restore_plan::RestorePlan};
 
 /// The time for which stopped services wait for the target of a move to install their data.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -41,7 +38,7 @@ pub(super) enum TransferRole {
 
 impl TransferRole {
     /// Returns the role of a node, if it has one.
-    pub(super) fn find(transfer: &VolumeTransfer, node: &NodeName) -> Option<Self> {
+    pub(super) fn find(transfer: &Transfer, node: &NodeName) -> Option<Self> {
         match (transfer.from == *node, transfer.to == *node) {
             (true, true) => Some(Self::Both),
             (true, false) => Some(Self::Source),
@@ -59,7 +56,7 @@ impl TransferRole {
     }
 
     /// Returns the other node, or the node itself if it has both roles.
-    fn peer(self, transfer: &VolumeTransfer) -> &NodeName {
+    fn peer(self, transfer: &Transfer) -> &NodeName {
         if self.is_source() { &transfer.to } else { &transfer.from }
     }
 }
@@ -80,7 +77,7 @@ impl TransferFacts {
     /// Returns the facts that follow from the state. The others have their defaults.
     pub(super) fn from_state(
         state: &State,
-        transfer: &VolumeTransfer,
+        transfer: &Transfer,
         role: TransferRole,
         measure: MeasureOutage<'_>,
     ) -> Self {
@@ -97,8 +94,8 @@ impl TransferFacts {
 
         let obstacle = match transfer.phase {
             TransferPhase::Queued => match state.find_earlier_transfer(transfer) {
-                Some(earlier) => Some(format!("waiting for {} {}", earlier.kind, earlier.id)),
-                None if transfer.kind == TransferKind::Failover => await_old_writers(),
+                Some(earlier) => Some(format!("waiting for {} {}", earlier.kind(), earlier.id)),
+                None if transfer.operation.is_failover() => await_old_writers(),
                 None => None,
             },
             TransferPhase::Ready => state.find_stop_obstacle(transfer),
@@ -200,34 +197,30 @@ pub(super) struct InstalledVolume {
 /// # Errors
 /// The transfer cannot succeed, because its row is malformed or it has used up its attempts.
 pub(super) fn next(
-    transfer: &VolumeTransfer,
+    transfer: &Transfer,
     role: TransferRole,
     facts: &TransferFacts,
 ) -> Result<TransferStep, TransferError> {
-    let operation = &TransferOperation::from_row(transfer)?;
+    let operation = &transfer.operation;
     let leads = if operation.is_recovery() { role.is_target() } else { role.is_source() };
 
     Ok(match transfer.phase {
-        TransferPhase::Queued if leads => begin(operation, facts),
-        TransferPhase::Copying if leads => fill_copy(transfer, operation, facts)?,
-        TransferPhase::Queued | TransferPhase::Copying => {
-            watch_peer(transfer, operation, role, facts)
-        }
+        TransferPhase::Queued if leads => begin(transfer, facts)?,
+        TransferPhase::Copying if leads => fill_copy(transfer, facts)?,
+        TransferPhase::Queued | TransferPhase::Copying => watch_peer(transfer, role, facts),
 
-        TransferPhase::Stopped => finish_stop(transfer, operation, role, facts),
+        TransferPhase::Stopped => finish_stop(transfer, role, facts),
 
         TransferPhase::Archiving if role.is_target() => archive(operation),
         TransferPhase::Ready if role.is_target() => {
             wait_for_obstacle(facts, TransferStep::CheckDisk)
         }
-        TransferPhase::Archiving | TransferPhase::Ready => {
-            watch_peer(transfer, operation, role, facts)
-        }
+        TransferPhase::Archiving | TransferPhase::Ready => watch_peer(transfer, role, facts),
 
         TransferPhase::Installing if role.is_target() => {
-            TransferStep::Install(plan_install(transfer, operation))
+            TransferStep::Install(plan_install(transfer))
         }
-        TransferPhase::Installing => watch_install(transfer, operation, facts),
+        TransferPhase::Installing => watch_install(transfer, facts),
 
         TransferPhase::Retiring if role.is_source() => TransferStep::Retire,
         _ => TransferStep::Wait(None),
@@ -245,26 +238,30 @@ fn wait_for_obstacle(facts: &TransferFacts, afterwards: TransferStep) -> Transfe
     }
 }
 
-fn begin(operation: &TransferOperation, facts: &TransferFacts) -> TransferStep {
-    let step = match operation {
+fn begin(transfer: &Transfer, facts: &TransferFacts) -> Result<TransferStep, TransferError> {
+    let step = match &transfer.operation {
         // A failover cannot be undone once it has begun, and no service should stop in vain.
-        TransferOperation::Failover | TransferOperation::Reinstate => TransferStep::CheckCopy,
+        TransferOperation::Failover(_) | TransferOperation::Reinstate { .. } => {
+            TransferStep::CheckCopy
+        }
         // No request has checked it, because the scheduler starts it.
-        TransferOperation::SafetyPoint { .. } => TransferStep::CheckSpace,
+        TransferOperation::SafetyPoint => TransferStep::CheckSpace,
+        TransferOperation::Restore(restore) => {
+            // A malformed restore must not make its target create a copy.
+            RestorePlan::new(restore, &transfer.volumes)?;
+            TransferStep::Report(TransferEvent::Begin)
+        }
         _ => TransferStep::Report(TransferEvent::Begin),
     };
-    wait_for_obstacle(facts, step)
+    Ok(wait_for_obstacle(facts, step))
 }
 
-fn fill_copy(
-    transfer: &VolumeTransfer,
-    operation: &TransferOperation,
-    facts: &TransferFacts,
-) -> Result<TransferStep, TransferError> {
-    if transfer.is_final {
+fn fill_copy(transfer: &Transfer, facts: &TransferFacts) -> Result<TransferStep, TransferError> {
+    let operation = &transfer.operation;
+    if operation.is_final_update() {
         return Ok(TransferStep::SendFinal);
     }
-    if let Some(origin) = operation.origin() {
+    if let Some(origin) = transfer.origin() {
         // Each interruption takes two steps: to `stopped`, and back to `copying`.
         if transfer.step > 2 * MAX_STOPS {
             return Err(TransferError::fail(format!(
@@ -277,7 +274,9 @@ fn fill_copy(
 
     Ok(match operation {
         TransferOperation::Import { .. } => watch_upload(facts),
-        TransferOperation::Restore(plan) => TransferStep::Extract(plan.clone()),
+        TransferOperation::Restore(restore) => {
+            TransferStep::Extract(RestorePlan::new(restore, &transfer.volumes)?)
+        }
         // The state machine takes the other kinds past this phase.
         _ => TransferStep::Wait(None),
     })
@@ -286,14 +285,12 @@ fn fill_copy(
 fn plan_send(operation: &TransferOperation, origin: CopyOrigin) -> SendPlan {
     let last_pass = match origin {
         CopyOrigin::Copy(_) => LastPass::WithoutWriters,
-        CopyOrigin::Volumes(_) if operation.keeps_services_stopped() => {
-            LastPass::StoppedUntilSwitch
-        }
+        CopyOrigin::Volumes(_) if operation.is_move() => LastPass::StoppedUntilSwitch,
         CopyOrigin::Volumes(CopyConsistency::Stop) => LastPass::Stopped,
         CopyOrigin::Volumes(CopyConsistency::Live) => LastPass::Live,
         CopyOrigin::Volumes(_) => LastPass::Paused,
     };
-    let awaits_rollout = matches!(operation, TransferOperation::SafetyPoint { .. });
+    let awaits_rollout = operation.is_safety_point();
     SendPlan { origin, last_pass, needs_recovery_key: operation.writes_backup(), awaits_rollout }
 }
 
@@ -309,13 +306,8 @@ fn watch_upload(facts: &TransferFacts) -> TransferStep {
     }
 }
 
-fn finish_stop(
-    transfer: &VolumeTransfer,
-    operation: &TransferOperation,
-    role: TransferRole,
-    facts: &TransferFacts,
-) -> TransferStep {
-    match (operation.is_recovery(), role.is_source()) {
+fn finish_stop(transfer: &Transfer, role: TransferRole, facts: &TransferFacts) -> TransferStep {
+    match (transfer.operation.is_recovery(), role.is_source()) {
         (true, true) => TransferStep::AwaitStop,
         // A source that is down cannot report, and a recovery waits only for its fence.
         (true, false) if facts.is_peer_down => {
@@ -324,34 +316,33 @@ fn finish_stop(
         // `Send` passes through this phase without returning. The driver therefore sees it only
         // if the last pass has failed or the daemon has restarted.
         (false, true) => TransferStep::Report(TransferEvent::Resume),
-        (_, false) => watch_peer(transfer, operation, role, facts),
+        (_, false) => watch_peer(transfer, role, facts),
     }
 }
 
 fn archive(operation: &TransferOperation) -> TransferStep {
     match operation {
-        TransferOperation::Backup { .. } => TransferStep::Archive(BackupContent::Files),
-        TransferOperation::Dump => TransferStep::Archive(BackupContent::Dump),
+        TransferOperation::Backup(_) => TransferStep::Archive(BackupContent::Files),
+        TransferOperation::Dump(_) => TransferStep::Archive(BackupContent::Dump),
         // The state machine takes no other kind into this phase.
         _ => TransferStep::Wait(None),
     }
 }
 
-fn plan_install(transfer: &VolumeTransfer, operation: &TransferOperation) -> InstallPlan {
+fn plan_install(transfer: &Transfer) -> InstallPlan {
     // The target of a move runs none of the services, and has at most their sent files.
-    let replaces_data = *operation != TransferOperation::Move;
+    let replaces_data = !transfer.operation.is_move();
 
-    let installed = operation.list_installed(&transfer.volumes);
+    let installed = transfer.installed_volumes();
     let volumes = transfer.volumes.iter().zip(installed).map(|(copied, volume)| InstalledVolume {
         root: transferred_volume_name(&copied.name),
         volume: volume.clone(),
         keeps_previous: replaces_data || volume.name.starts_with(FILE_VOLUME_PREFIX),
     });
     // A restore has the volumes that start empty in its copy, because they replace data.
-    let created = if *operation == TransferOperation::Failover {
-        transfer.emptied.clone()
-    } else {
-        Vec::new()
+    let created = match &transfer.operation {
+        TransferOperation::Failover(failover) => failover.emptied.clone(),
+        _ => Vec::new(),
     };
     let volumes = volumes.filter(|installed| !created.contains(&installed.volume)).collect();
     InstallPlan { volumes, created, awaits_stop: replaces_data }
@@ -359,12 +350,8 @@ fn plan_install(transfer: &VolumeTransfer, operation: &TransferOperation) -> Ins
 
 /// Waits for the target to install the data. Only a move can be taken back meanwhile, because its
 /// source still has the data. Other targets may have begun to exchange the only data there is.
-fn watch_install(
-    transfer: &VolumeTransfer,
-    operation: &TransferOperation,
-    facts: &TransferFacts,
-) -> TransferStep {
-    if *operation != TransferOperation::Move {
+fn watch_install(transfer: &Transfer, facts: &TransferFacts) -> TransferStep {
+    if !transfer.operation.is_move() {
         TransferStep::Wait(None)
     } else if facts.time_in_phase < INSTALL_TIMEOUT {
         TransferStep::Wait(Some(INSTALL_TIMEOUT - facts.time_in_phase))
@@ -375,13 +362,8 @@ fn watch_install(
 
 /// Waits for the other node's step. The deployment's other transfers must not queue behind a lost
 /// node, so only a move waits for it to return.
-fn watch_peer(
-    transfer: &VolumeTransfer,
-    operation: &TransferOperation,
-    role: TransferRole,
-    facts: &TransferFacts,
-) -> TransferStep {
-    if facts.is_peer_down && *operation != TransferOperation::Move {
+fn watch_peer(transfer: &Transfer, role: TransferRole, facts: &TransferFacts) -> TransferStep {
+    if facts.is_peer_down && !transfer.operation.is_move() {
         report_failure(format!("{} is down", role.peer(transfer)))
     } else {
         TransferStep::Wait(None)

@@ -1,4 +1,5 @@
 use jaco_model::model::TransferKind::{self, *};
+use jaco_state::state::RestoreOperation;
 
 use super::{
     TransferPhase::*,
@@ -63,18 +64,18 @@ const TABLE: &[(TransferKind, TransferPhase, &str, &str)] = &[
     (SafetyPoint, Stopped, "resume",      "watch"),
 ];
 
-fn row_in(kind: TransferKind, phase: TransferPhase) -> VolumeTransfer {
+fn row_in(kind: TransferKind, phase: TransferPhase) -> Transfer {
     let mut row = row(kind);
     row.phase = phase;
     row
 }
 
-fn decide(row: &VolumeTransfer, role: TransferRole) -> TransferStep {
+fn decide(row: &Transfer, role: TransferRole) -> TransferStep {
     next(row, role, &TransferFacts::default()).unwrap()
 }
 
 /// Names the step of a node as the table does.
-fn name_step(row: &VolumeTransfer, role: TransferRole) -> String {
+fn name_step(row: &Transfer, role: TransferRole) -> String {
     let step = decide(row, role);
     let peer_down = TransferFacts { is_peer_down: true, ..TransferFacts::default() };
     let alone = next(row, role, &peer_down).unwrap();
@@ -195,7 +196,9 @@ fn the_last_pass_follows_the_origin_and_the_consistency() {
     for (kind, consistency, source_copy, last_pass) in cases {
         let mut row = row_in(kind, Copying);
         row.consistency = consistency;
-        row.source_copy = source_copy.map(str::to_owned);
+        if let TransferOperation::Clone { source_copy: read, .. } = &mut row.operation {
+            *read = source_copy.map(str::to_owned);
+        }
 
         let TransferStep::Send(plan) = decide(&row, Source) else { panic!("{kind} sends nothing") };
         assert_eq!(plan.last_pass, last_pass, "{kind}");
@@ -251,7 +254,7 @@ fn a_move_sets_aside_a_sent_file_that_the_target_has() {
 #[test]
 fn a_malformed_row_fails_before_it_begins() {
     let mut row = row(Restore);
-    row.backup = None;
+    row.operation = TransferOperation::Restore(RestoreOperation::default());
 
     let step = next(&row, Target, &TransferFacts::default());
     assert_eq!(step, Err(TransferError::fail("the restore has no backup")));

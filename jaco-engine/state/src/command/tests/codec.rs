@@ -511,18 +511,6 @@ fn a_field_of_a_newer_version_stops_the_reader() {
 }
 
 #[test]
-fn the_warnings_about_a_transfer_stay_out_of_the_log_which_earlier_versions_read() {
-    let to_entry = |transfer| {
-        let start = crate::command::StartTransfer(transfer);
-        encode(&envelope(Command::StartTransfer(Box::new(start))))
-    };
-    let plain = crate::testing::builders::transfer();
-    let mut warned = plain.clone();
-    warned.warnings.push("b also has the newest backup of shop/data".to_owned());
-    assert_eq!(to_entry(warned), to_entry(plain));
-}
-
-#[test]
 fn values_are_checked_on_the_way_in() {
     let mut message =
         pb::LogEntry::decode(encode(&envelope(commands().remove(3))).as_slice()).unwrap();

@@ -3,8 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use jaco_model::model::{
-    Availability, CopyRole, DeletionCause, NodeId, Timestamp, TransferKind, TransferPhase,
-    VolumeCopy, VolumeRef,
+    Availability, CopyRole, DeletionCause, NodeId, Timestamp, TransferPhase, VolumeCopy, VolumeRef,
 };
 
 use crate::{
@@ -14,7 +13,7 @@ use crate::{
         delete::has_left_volumes,
     },
     scheduler::transfers::{find_oldest_trash, plan_upkeep},
-    state::VolumeRecord,
+    state::{RestoreOperation, TransferOperation, VolumeRecord},
     testing::{
         rows::{SOURCE, VolumeRows},
         world::{World, name, stateful},
@@ -177,7 +176,8 @@ fn the_trash_waits_for_a_volume_that_is_being_installed() {
     for key in ["data", "wal"] {
         rows.put_deleted(key, |record| record.disposal.trash = Some(key.to_owned()));
     }
-    rows.put_transfer(TransferKind::Restore, "new", |own| own.phase = TransferPhase::Installing);
+    let restore = TransferOperation::Restore(RestoreOperation::default());
+    rows.put_transfer(restore, "new", |transfer| transfer.phase = TransferPhase::Installing);
     assert_eq!(trash_to_fill(&rows.state, SOURCE), ["wal"].into());
 }
 

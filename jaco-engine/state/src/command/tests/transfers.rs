@@ -16,6 +16,7 @@ use crate::{
         AdvanceTransfer, Command, Outcome, RecordVolumes, ReportStandby, StandbyReport,
         StartTransfer, TransferEvent,
     },
+    state::Transfer,
     testing::world::{World, name, stateful},
 };
 
@@ -126,11 +127,12 @@ impl TransferFixture {
             Failover => transfer.copy = self.list_copies()[0].id.clone(),
             _ => {}
         }
+        let transfer = Transfer::try_from(transfer).expect("its fields fit its kind");
         self.id = transfer.id.clone();
         self.world.command(Command::StartTransfer(Box::new(StartTransfer(transfer))))
     }
 
-    fn row(&self) -> &VolumeTransfer {
+    fn row(&self) -> &Transfer {
         self.world.state().transfer(&self.id).expect("the transfer has a row")
     }
 
@@ -208,7 +210,13 @@ fn each_phase_accepts_only_its_events() {
                 other => assert_eq!(refused(&other), ErrorCode::Conflict, "{name}"),
             }
         }
-        assert_eq!(accepted, list_accepted(row.kind, row.phase), "{} in {}", row.kind, row.phase);
+        assert_eq!(
+            accepted,
+            list_accepted(row.kind(), row.phase),
+            "{} in {}",
+            row.kind(),
+            row.phase
+        );
     }
 }
 
@@ -227,7 +235,8 @@ fn a_report_about_another_step_changes_nothing() {
 #[test]
 fn a_transfer_can_be_cancelled_until_its_target_may_have_replaced_data() {
     for (mut fixture, _) in list_open_transfers() {
-        let VolumeTransfer { kind, phase, .. } = *fixture.row();
+        let kind = fixture.row().kind();
+        let phase = fixture.row().phase;
         let is_too_late = phase == Retiring || (phase == Installing && kind != Move);
 
         let outcome = fixture.submit(None, event("fail"));
@@ -246,7 +255,8 @@ fn a_transfer_can_be_cancelled_until_its_target_may_have_replaced_data() {
 #[test]
 fn replicas_are_held_from_the_stop_until_the_switch() {
     for (fixture, _) in list_open_transfers() {
-        let VolumeTransfer { kind, phase, .. } = *fixture.row();
+        let kind = fixture.row().kind();
+        let phase = fixture.row().phase;
         // The destination of the clone has no services.
         let expected = matches!(phase, Stopped | Installing) && kind != Clone;
 
@@ -287,7 +297,7 @@ fn a_failover_corrects_its_loss_only_for_writes_after_the_assumed_stop() {
         let reason = fixture.row().reason.clone().expect("the loss");
         assert!(reason.contains(expected), "{age}: {reason}");
         assert_eq!(reason != announced, expected.contains("because"), "{age}: {reason}");
-        assert_eq!(fixture.row().assumed_loss.is_none(), reason == announced, "{age}");
+        assert_eq!(fixture.row().operation.assumed_loss().is_none(), reason == announced, "{age}");
         assert_eq!(fixture.list_copies()[0].role, CopyRole::Diverged);
     }
 }

@@ -4,7 +4,7 @@
 //! therefore sees the data of the other.
 
 use jaco_model::model::{
-    DeploymentName, DeploymentPhase, Intent, Mode, NodeStatus, Replica, VolumeRef, VolumeTransfer,
+    DeploymentName, DeploymentPhase, Intent, Mode, NodeStatus, Replica, VolumeRef,
 };
 
 use super::{open_rollout, withdraw_replica};
@@ -13,7 +13,7 @@ use crate::{
         Outcome, RollbackDeployment, StartTransfer, content, generation, rejection::Rejection,
         volumes::leftovers,
     },
-    state::{OpenDataRollback, State, Transaction},
+    state::{OpenDataRollback, State, Transaction, Transfer},
 };
 
 /// Refuses another version while the data of a deployment is of different times.
@@ -34,7 +34,7 @@ pub(super) fn begin(
     tx: &mut Transaction<'_>,
     name: &DeploymentName,
     revision: u64,
-    transfers: &[VolumeTransfer],
+    transfers: &[Transfer],
 ) -> Result<Outcome, Rejection> {
     give_up_if_failed(tx, name);
     refuse_while_open(tx.view(), name)?;
@@ -90,11 +90,7 @@ fn must_stay_in_place(state: &State, replica: &Replica) -> bool {
     is_bound || state.node(replica.node).is_some_and(|node| node.status != NodeStatus::Ready)
 }
 
-pub(super) fn record_result(
-    tx: &mut Transaction<'_>,
-    name: &DeploymentName,
-    ended: &VolumeTransfer,
-) {
+pub(super) fn record_result(tx: &mut Transaction<'_>, name: &DeploymentName, ended: &Transfer) {
     let Some(mut open) = tx.view().updates(name).rollback.clone() else { return };
     if !open.transfers.remove(&ended.id) {
         return;
@@ -116,10 +112,10 @@ pub(super) fn record_result(
 }
 
 /// Takes restored volumes out of their safety point, so that another attempt restores the rest.
-fn forget_restored(tx: &mut Transaction<'_>, name: &DeploymentName, ended: &VolumeTransfer) {
+fn forget_restored(tx: &mut Transaction<'_>, name: &DeploymentName, ended: &Transfer) {
     tx.edit_updates(name, |record| {
         for part in record.points.iter_mut().flat_map(|point| &mut point.parts) {
-            if ended.source_copy.as_ref() == Some(&part.copy) {
+            if ended.source_copy() == Some(&part.copy) {
                 part.volumes.retain(|own| ended.volumes.iter().all(|done| done.name != own.name));
             }
         }

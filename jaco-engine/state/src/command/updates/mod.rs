@@ -9,8 +9,7 @@ use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
         AuditType, Deployment, DeploymentName, DeploymentPhase, Digest, RegistryBuild, Replica,
-        RevisionOrigin, Rollout, RolloutPhase, Sealed, ServiceName, Timestamp, VolumeTransfer,
-        units,
+        RevisionOrigin, Rollout, RolloutPhase, Sealed, ServiceName, Timestamp, units,
     },
     pb,
 };
@@ -22,7 +21,8 @@ use super::{
 };
 use crate::{
     state::{
-        ImageFinding, RevisionContent, RevisionUpdate, StoredRevision, Transaction, payload,
+        ImageFinding, RevisionContent, RevisionUpdate, StoredRevision, Transaction, Transfer,
+        payload,
         row::{Row, from_json, json},
     },
     summary::is_rolling_out,
@@ -64,7 +64,7 @@ pub enum ImageChange {
         /// The revision of the safety point.
         revision: u64,
         /// The transfers that restore its volumes.
-        transfers: Vec<VolumeTransfer>,
+        transfers: Vec<Transfer>,
     },
 }
 
@@ -248,7 +248,7 @@ fn reject_builds(tx: &mut Transaction<'_>, name: &DeploymentName, restored: u64)
 }
 
 /// Records the end of a transfer that belongs to a safety point.
-pub(super) fn follow_transfer(tx: &mut Transaction<'_>, ended: &VolumeTransfer) {
+pub(super) fn follow_transfer(tx: &mut Transaction<'_>, ended: &Transfer) {
     if let Some(volume) = ended.volumes.first() {
         safety_point::record_result(tx, &volume.deployment, ended);
         data_rollback::record_result(tx, &volume.deployment, ended);

@@ -10,8 +10,7 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         AuditType, DeploymentName, Digest, FILE_VOLUME_PREFIX, Feature, Intent, NodeId,
-        PreviewSpec, Replica, ReplicaState, TransferKind, VolumeKind, VolumeRef, VolumeTransfer,
-        volume_location,
+        PreviewSpec, Replica, ReplicaState, VolumeKind, VolumeRef, volume_location,
     },
     pb,
 };
@@ -31,8 +30,8 @@ use crate::{
         volumes,
     },
     state::{
-        InactiveServices, RevisionContent, State, StorageCondition, Transaction, VolumeRecord,
-        key_in_revision, list_claims, payload,
+        InactiveServices, RevisionContent, State, StorageCondition, Transaction, Transfer,
+        VolumeRecord, key_in_revision, list_claims, payload,
         row::{Row, digest, from_json, json, optional, required},
     },
 };
@@ -221,9 +220,9 @@ impl AdoptVolumes {
             let name = &record.volume.name;
             let node = record.volume.node;
             check_node(tx.view(), node)?;
-            let has_volume = |t: &&VolumeTransfer| {
+            let has_volume = |t: &&Transfer| {
                 !t.has_ended()
-                    && t.kind != TransferKind::Copy
+                    && !t.operation.is_standing_copy()
                     && t.all_volumes().any(|volume| volume.name == *name)
             };
             if let Some(transfer) = tx.view().transfers().find(has_volume) {

@@ -6,12 +6,13 @@ use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use jaco_model::model::{
     CopyConsistency, DeploymentPhase, FailoverPolicy, Feature, Node, NodeCondition, NodeId,
-    NodeName, Span, StopCause, Timestamp, TransferKind, TransferPhase, VolumeCopy, VolumeRef,
-    VolumeTransfer, WriterStatus,
+    NodeName, Span, StopCause, Timestamp, TransferPhase, VolumeCopy, VolumeRef, WriterStatus,
 };
 
 use super::{lost::FENCE_MARGIN, transfers::refuse_new_target};
-use crate::state::{DataGroup, State, StorageCondition};
+use crate::state::{
+    DataGroup, FailoverOperation, State, StorageCondition, Transfer, TransferOperation,
+};
 
 /// The time after which an automatic failover is tried again.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
@@ -106,8 +107,8 @@ pub(crate) fn find_assumed_loss(
 }
 
 /// Describes the loss of a failover again, if its source has written for longer than was assumed.
-pub(crate) fn correct_loss(failover: &VolumeTransfer, last_write: Timestamp) -> Option<String> {
-    let assumed = failover.assumed_loss.as_ref().filter(|assumed| last_write > assumed.end)?;
+pub(crate) fn correct_loss(failover: &Transfer, last_write: Timestamp) -> Option<String> {
+    let assumed = failover.operation.assumed_loss().filter(|assumed| last_write > assumed.end)?;
     let loss = round_up(&(assumed.start..last_write));
     let announcement = describe_limited_loss(assumed.start, loss, &failover.from);
 
@@ -115,8 +116,8 @@ pub(crate) fn correct_loss(failover: &VolumeTransfer, last_write: Timestamp) -> 
 }
 
 /// Describes the loss of a failover again, if its source cannot check what was assumed.
-pub(crate) fn describe_unchecked_loss(failover: &VolumeTransfer) -> Option<String> {
-    let assumed = failover.assumed_loss.as_ref()?;
+pub(crate) fn describe_unchecked_loss(failover: &Transfer) -> Option<String> {
+    let assumed = failover.operation.assumed_loss()?;
     let node = &failover.from;
     let announcement = describe_limited_loss(assumed.start, round_up(assumed), node);
 
@@ -164,7 +165,7 @@ pub fn plan_failover(
     copy: &VolumeCopy,
     seed: &str,
     now: Timestamp,
-) -> Result<VolumeTransfer, String> {
+) -> Result<Transfer, String> {
     let nodes = state.find_copy_source(copy).zip(state.node_named(&copy.node));
     let (from, to) =
         nodes.filter(|(from, to)| from.id != to.id).ok_or("no other node has a copy")?;
@@ -186,11 +187,11 @@ pub fn plan_failover(
     }
     group.volumes.extend(emptied.iter().cloned());
 
-    let mut transfer = plan_takeover(state, &group, (from, to), seed)?;
-    transfer.copy = copy.id.clone();
-    transfer.emptied = emptied;
-    transfer.has_vanished_source =
+    let has_vanished_source =
         state.supports(Feature::StandbyStatus) && find_missing(state, &copy.volumes).is_some();
+    let failover = FailoverOperation { emptied, has_vanished_source, ..Default::default() };
+    let mut transfer = plan_takeover(state, &group, (from, to), failover, seed)?;
+    transfer.copy = copy.id.clone();
     transfer.reason = Some(describe_loss(state, copy, from, now));
     Ok(transfer)
 }
@@ -200,8 +201,9 @@ pub(super) fn plan_takeover(
     state: &State,
     group: &DataGroup<'_>,
     (from, to): (&Node, &Node),
+    failover: FailoverOperation,
     seed: &str,
-) -> Result<VolumeTransfer, String> {
+) -> Result<Transfer, String> {
     for (.., service) in &group.services {
         let written = service.schedule.written_data();
         if let Some(path) = written.iter().find(|data| data.starts_with('/')) {
@@ -212,9 +214,9 @@ pub(super) fn plan_takeover(
         return Err(reason);
     }
 
-    let mut transfer = VolumeTransfer::new(
+    let mut transfer = Transfer::new(
         seed,
-        TransferKind::Failover,
+        TransferOperation::Failover(failover),
         group.volumes.clone(),
         from.name.clone(),
         to.name.clone(),
@@ -350,7 +352,7 @@ pub(crate) fn find_failover_blocker(
     // The state does not show everything that the target finds wrong. A repeated attempt changes
     // nothing until it has passed its checks.
     let attempts = state.transfers().filter(|transfer| {
-        transfer.kind == TransferKind::Failover
+        transfer.operation.is_failover()
             && transfer.copy == copy.id
             && transfer.phase != TransferPhase::Queued
     });
@@ -372,7 +374,7 @@ pub fn plan_automatic_failover(
     copy: &VolumeCopy,
     now: Timestamp,
     measure: MeasureOutage<'_>,
-) -> Option<VolumeTransfer> {
+) -> Option<Transfer> {
     let source = state.find_copy_source(copy)?;
     let outage = find_outage(state, &copy.volumes, source)?;
     let policy = find_automatic_policy(state, copy, source, now)?;
@@ -388,17 +390,16 @@ pub fn plan_automatic_failover(
 }
 
 /// Returns whether another recovery of the same volumes is under way, or has just failed.
-pub(super) fn is_being_recovered(state: &State, planned: &VolumeTransfer, now: Timestamp) -> bool {
-    let is_recent = |other: &VolumeTransfer| {
+pub(super) fn is_being_recovered(state: &State, planned: &Transfer, now: Timestamp) -> bool {
+    let is_recent = |other: &Transfer| {
         other.is_undecided()
             || (other.phase == TransferPhase::Failed && now.since(other.changed_at) < RETRY_DELAY)
     };
 
     // A restore on the source itself waits for a node that is down.
-    let can_proceed =
-        |other: &VolumeTransfer| other.to != planned.from || !state.is_down(&other.to);
+    let can_proceed = |other: &Transfer| other.to != planned.from || !state.is_down(&other.to);
     state.transfers().any(|other| {
-        other.kind.is_recovery()
+        other.operation.is_recovery()
             && can_proceed(other)
             && other.overlaps(planned)
             && is_recent(other)

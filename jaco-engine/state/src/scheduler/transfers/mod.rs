@@ -4,8 +4,8 @@ use std::{collections::BTreeSet, time::Duration};
 
 use jaco_model::model::{
     Availability, CopyRole, DeletionCause, Feature, Node, NodeCondition, NodeId, NodeName,
-    NodeStatus, Placement, ServiceDefinition, Timestamp, TransferKind, TransferPhase, Volume,
-    VolumeCopy, VolumeRef, VolumeTransfer,
+    NodeStatus, Placement, ServiceDefinition, Timestamp, TransferPhase, Volume, VolumeCopy,
+    VolumeRef,
 };
 
 use super::{
@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     command::RemoveCopy,
-    state::{DataGroup, State, VolumeRecord, unbind_from_paths},
+    state::{DataGroup, State, Transfer, TransferOperation, VolumeRecord, unbind_from_paths},
 };
 
 /// The time for which a standing copy waits for its node before another node gets one.
@@ -240,12 +240,12 @@ fn is_regrouped(state: &State, record: &VolumeRecord, copy: &VolumeCopy) -> bool
 }
 
 /// Returns whether another transfer is in the way of an update of a standing copy.
-pub(super) fn is_copy_blocked(state: &State, update: &VolumeTransfer) -> bool {
+pub(super) fn is_copy_blocked(state: &State, update: &Transfer) -> bool {
     state.transfers().any(|other| {
         // A move refuses what would queue behind it, and a backup is about to update the copy.
-        let counts_in_queue = other.kind == TransferKind::Move
+        let counts_in_queue = other.operation.is_move()
             || (other.phase == TransferPhase::Queued
-                && other.kind.is_backup()
+                && other.operation.writes_backup()
                 && state.find_earlier_transfer(other).is_none());
         if counts_in_queue || !state.supports(Feature::IndependentCopies) {
             other.is_undecided() && other.overlaps(update)
@@ -256,13 +256,13 @@ pub(super) fn is_copy_blocked(state: &State, update: &VolumeTransfer) -> bool {
 }
 
 /// Returns the update of a standing copy that a node should start now.
-fn plan_standing_copy(state: &State, own: &Node, now: Timestamp) -> Option<VolumeTransfer> {
+fn plan_standing_copy(state: &State, own: &Node, now: Timestamp) -> Option<Transfer> {
     let plan = |name: &str| {
         let group = state.owned_group(state.live_volume(name, &own.name)?);
         let to = choose_copy_node(state, &group, own, now).name.clone();
         let seed = format!("{name} {}", state.index());
-        let mut transfer =
-            VolumeTransfer::new(&seed, TransferKind::Copy, group.volumes, own.name.clone(), to);
+        let operation = TransferOperation::StandingCopy { is_final: false };
+        let mut transfer = Transfer::new(&seed, operation, group.volumes, own.name.clone(), to);
         transfer.consistency = state.copy_policy(&transfer.volumes).consistency;
         Some(transfer)
     };
@@ -315,7 +315,7 @@ pub struct CopyUpkeep {
     /// The removal of a copy. The node must first examine the copy's volumes.
     pub removal: Option<RemoveCopy>,
     /// The backup or the update of a standing copy to start.
-    pub due_transfer: Option<VolumeTransfer>,
+    pub due_transfer: Option<Transfer>,
     /// The time of the node's next scheduled backup.
     pub next_backup_at: Option<Timestamp>,
     /// True if other work can become due without a change of the state.

@@ -11,7 +11,7 @@ fn an_unwanted_copy_stays_while_it_is_the_last_or_in_use() {
     rows.put_volume("data", |_| {});
     assert_eq!(judge(&rows), Some(DeletionCause::Unwanted));
 
-    rows.put_transfer(TransferKind::Move, "standing", |_| {});
+    rows.put_transfer(TransferOperation::Move, "standing", |_| {});
     assert_eq!(judge(&rows), None);
 }
 

@@ -6,14 +6,14 @@ use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
         DeploymentName, NodeId, ServiceName, Timestamp, Volume, VolumeBackupStatus, VolumeCopy,
-        VolumeTransfer,
     },
     pb,
 };
 
 use super::{Row, digest, enumeration, from_json, json};
 use crate::state::{
-    DataLoss, Disposal, ReplicaVolume, StorageCondition, Tombstone, VolumeProtection, VolumeRecord,
+    DataLoss, Disposal, ReplicaVolume, StorageCondition, Tombstone, Transfer, VolumeProtection,
+    VolumeRecord,
 };
 
 impl Row for ReplicaVolume {
@@ -175,7 +175,7 @@ impl Row for ((DeploymentName, ServiceName), DataLoss) {
     }
 }
 
-impl Row for VolumeTransfer {
+impl Row for Transfer {
     type Message = pb::VolumeTransfer;
     fn write(&self) -> pb::VolumeTransfer {
         self.clone().into()

@@ -4,11 +4,11 @@ use std::{iter, sync::Arc};
 
 use jaco_model::model::{
     DeploymentName, Feature, Identity, Intent, Lineage, NodeId, ReplicaId, ServiceName, Volume,
-    VolumeBackupStatus, VolumeRef, VolumeTransfer,
+    VolumeBackupStatus, VolumeRef,
 };
 
 use super::Transaction;
-use crate::state::{DataLoss, ReplicaVolume, VolumeRecord};
+use crate::state::{DataLoss, ReplicaVolume, Transfer, VolumeRecord};
 
 impl Transaction<'_> {
     /// Adds a volume, or changes its owner or its removal.
@@ -95,7 +95,7 @@ impl Transaction<'_> {
         }
     }
 
-    pub(crate) fn put_transfer(&mut self, transfer: VolumeTransfer) {
+    pub(crate) fn put_transfer(&mut self, transfer: Transfer) {
         self.state.transfers.put(transfer.id.clone(), Arc::new(transfer));
     }
 

@@ -2,12 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use jaco_model::model::{
-    Feature, NodeName, Replica, Timestamp, TransferKind, VolumeBackupStatus, VolumeRef,
-    VolumeTransfer,
-};
+use jaco_model::model::{Feature, NodeName, Replica, Timestamp, VolumeBackupStatus, VolumeRef};
 
-use crate::state::{State, VolumeRecord};
+use crate::state::{BackupOperation, State, Transfer, TransferOperation, VolumeRecord};
 
 impl State {
     /// Lists the results of the backups of all volumes.
@@ -33,14 +30,16 @@ impl State {
     }
 
     /// Lists the volumes of a transfer that go into its backup. Its copy may have more.
-    pub fn archived_volumes<'a>(&self, transfer: &'a VolumeTransfer) -> Vec<&'a VolumeRef> {
-        transfer
-            .volumes
-            .iter()
-            .filter(|volume| {
-                transfer.archived.is_empty() || transfer.archived.contains(&volume.name)
-            })
-            .filter(|volume| transfer.kind == TransferKind::Dump || self.has_file_backups(volume))
+    pub fn archived_volumes<'a>(&self, transfer: &'a Transfer) -> Vec<&'a VolumeRef> {
+        let Some(BackupOperation { archived, .. }) = transfer.operation.as_backup() else {
+            return Vec::new();
+        };
+        let is_dump = matches!(transfer.operation, TransferOperation::Dump(_));
+
+        let volumes = transfer.volumes.iter();
+        volumes
+            .filter(|volume| archived.is_empty() || archived.contains(&volume.name))
+            .filter(|volume| is_dump || self.has_file_backups(volume))
             .collect()
     }
 

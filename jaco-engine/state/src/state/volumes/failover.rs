@@ -3,11 +3,11 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use jaco_model::model::{
-    CopyRole, FailoverPolicy, Feature, Node, NodeId, Replica, ReplicaId, Span, TransferKind,
-    VolumeCopy, VolumeRef, VolumeTransfer, WriterStatus,
+    CopyRole, FailoverPolicy, Feature, Node, NodeId, Replica, ReplicaId, Span, VolumeCopy,
+    VolumeRef, WriterStatus,
 };
 
-use crate::state::{State, VolumeRecord};
+use crate::state::{State, Transfer, VolumeRecord};
 
 impl State {
     /// Returns the conditions under which services start on a copy by themselves, if they ever do.
@@ -104,7 +104,7 @@ impl State {
     pub(crate) fn describe_failover(&self, replica: &Replica) -> Option<String> {
         let failovers = self
             .transfers()
-            .filter(|t| t.kind == TransferKind::Failover && t.has_succeeded() && !t.is_disposal());
+            .filter(|t| t.operation.is_failover() && t.has_succeeded() && !t.is_disposal());
         let own = failovers.filter(|t| {
             (t.started_at..=t.changed_at).contains(&replica.created_at)
                 && self.is_tied_to(replica, &t.volumes)
@@ -118,9 +118,10 @@ impl State {
 
     /// Returns whether data that a failover has replaced is still in place on its source. That is so
     /// for storage that JACO has not created, which becomes no diverged copy.
-    pub(crate) fn has_left_spare(&self, failover: &VolumeTransfer) -> bool {
+    pub(crate) fn has_left_spare(&self, failover: &Transfer) -> bool {
         let Some(source) = self.node_named(&failover.from) else { return false };
-        let volumes = failover.volumes.iter().filter(|own| !failover.emptied.contains(own));
+        let volumes =
+            failover.volumes.iter().filter(|own| !failover.operation.emptied().contains(own));
         let mut records = volumes.filter_map(|own| self.volume_record(&own.name, source.id));
         let is_left = |record: &VolumeRecord| {
             record.spare && record.has_data() && !record.may_retire() && !record.volume.removing
@@ -131,7 +132,7 @@ impl State {
 
         // If the volumes have come back to that node since, the spare is of a later time.
         !self.transfers().any(|later| {
-            (later.kind == TransferKind::Move || later.kind.is_recovery())
+            (later.operation.is_move() || later.operation.is_recovery())
                 && later.to == failover.from
                 && later.started_at > failover.started_at
                 && later.has_succeeded()

@@ -141,7 +141,7 @@ impl State {
     /// is being restored, or has not come back yet with a restored cluster.
     pub fn awaits_recovery(&self, deployment: &DeploymentName) -> bool {
         let is_restoring = self.transfers().any(|transfer| {
-            transfer.holds_clients
+            transfer.operation.holds_clients()
                 && transfer.is_undecided()
                 && transfer.volumes.iter().any(|volume| volume.deployment == *deployment)
         });

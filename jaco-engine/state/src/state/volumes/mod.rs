@@ -9,6 +9,7 @@ mod losses;
 pub(super) mod of_replicas;
 pub(super) mod protection;
 mod successors;
+pub(super) mod transfer;
 pub(super) mod transfers;
 
 use std::{collections::BTreeSet, sync::Arc};

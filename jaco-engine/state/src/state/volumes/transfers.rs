@@ -6,13 +6,12 @@ use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         CopyConsistency, CopyRole, DeploymentName, DeploymentPhase, Feature, Intent, Mode, NodeId,
-        NodeName, Replica, ServiceDefinition, TransferKind, TransferPhase, VolumeKind, VolumeRef,
-        VolumeTransfer,
+        NodeName, Replica, ServiceDefinition, TransferPhase, VolumeKind, VolumeRef,
     },
 };
 
 use super::{ServiceInForce, StorageCondition, VolumeRecord};
-use crate::state::{State, is_cut_off};
+use crate::state::{State, Transfer, TransferOperation, is_cut_off};
 
 /// The volumes of a node that shared mounts and sidecars tie together, with their services.
 #[derive(Debug)]
@@ -41,7 +40,7 @@ impl State {
     }
 
     /// Lists the running and recent transfers.
-    pub fn transfers(&self) -> impl Iterator<Item = &VolumeTransfer> {
+    pub fn transfers(&self) -> impl Iterator<Item = &Transfer> {
         self.transfers.iter().map(|(_, transfer)| &**transfer)
     }
 
@@ -59,7 +58,7 @@ impl State {
     }
 
     /// Finds a transfer.
-    pub fn transfer(&self, id: &str) -> Option<&VolumeTransfer> {
+    pub fn transfer(&self, id: &str) -> Option<&Transfer> {
         self.transfers.find(id).map(|transfer| &**transfer)
     }
 
@@ -81,10 +80,11 @@ impl State {
     ///
     /// # Errors
     /// A conflict that names the volume.
-    pub fn check_pending_deletion(&self, transfer: &VolumeTransfer) -> Result<(), ApiError> {
-        let filled = match transfer.kind {
-            TransferKind::Restore => &transfer.volumes[..],
-            _ => transfer.filled_volumes(),
+    pub fn check_pending_deletion(&self, transfer: &Transfer) -> Result<(), ApiError> {
+        let filled = if transfer.operation.is_restore() {
+            &transfer.volumes
+        } else {
+            transfer.filled_volumes()
         };
         let target = self.node_named(&transfer.to);
 
@@ -185,7 +185,7 @@ impl State {
     }
 
     /// Returns whether a replica stops for a transfer.
-    fn is_interrupted(&self, replica: &Replica, transfer: &VolumeTransfer) -> bool {
+    fn is_interrupted(&self, replica: &Replica, transfer: &Transfer) -> bool {
         let (node, volumes) = transfer.interrupted_volumes();
         self.node_name(replica.node) == *node && self.is_tied_to(replica, volumes)
     }
@@ -202,7 +202,7 @@ impl State {
     }
 
     /// Lists the replicas that stop for a transfer, including completed jobs. Ended runs and tasks are left out.
-    pub fn interrupted_replicas(&self, transfer: &VolumeTransfer) -> Vec<Arc<Replica>> {
+    pub fn interrupted_replicas(&self, transfer: &Transfer) -> Vec<Arc<Replica>> {
         let there = self
             .node_named(transfer.interrupted_volumes().0)
             .into_iter()
@@ -214,16 +214,15 @@ impl State {
     }
 
     /// Returns whether a replica has completed or failed for good, so that a transfer does not run it again.
-    pub fn stays_ended(&self, replica: &Replica, transfer: &VolumeTransfer) -> bool {
+    pub fn stays_ended(&self, replica: &Replica, transfer: &Transfer) -> bool {
         // A service may have failed because of the very data that is being replaced.
         let is_missing = |volume: &VolumeRef| {
             self.used_volume(&volume.name)
                 .is_some_and(|own| own.condition == StorageCondition::Missing)
         };
-        let replaces_data = transfer.kind == TransferKind::Restore
-            || (transfer.kind == TransferKind::Failover && transfer.volumes.iter().any(is_missing))
-            || (transfer.destination.is_some()
-                && matches!(transfer.phase, TransferPhase::Ready | TransferPhase::Installing));
+        let replaces_data = transfer.operation.is_restore()
+            || (transfer.operation.is_failover() && transfer.volumes.iter().any(is_missing))
+            || transfer.is_filling_volumes();
         let includes_services = !replaces_data && self.supports(Feature::DataLineage);
 
         let has_ended = |own: &ServiceDefinition| {
@@ -234,7 +233,7 @@ impl State {
     }
 
     /// Returns the transfer that keeps a replica from starting.
-    pub fn holding_transfer(&self, replica: &Replica) -> Option<&VolumeTransfer> {
+    pub fn holding_transfer(&self, replica: &Replica) -> Option<&Transfer> {
         self.transfers().find(|t| {
             matches!(t.phase, TransferPhase::Stopped | TransferPhase::Installing)
                 && self.is_interrupted(replica, t)
@@ -266,7 +265,7 @@ impl State {
     /// Returns what a transfer must wait for before it stops services: it interrupts no job, task or rollout. During a
     /// recovery, or while a deployment waits for data or a safety point, only running jobs count: everything else may be waiting for this
     /// transfer, or for one that is queued behind it.
-    pub fn find_stop_obstacle(&self, transfer: &VolumeTransfer) -> Option<String> {
+    pub fn find_stop_obstacle(&self, transfer: &Transfer) -> Option<String> {
         self.interrupted_replicas(transfer).iter().filter(|r| r.intent == Intent::Run).find_map(
             |replica| {
                 let is_job = replica.tick.is_some()
@@ -275,7 +274,7 @@ impl State {
                         .is_some_and(|s| s.schedule.mode == Mode::Job);
                 let is_running_job =
                     is_job && replica.is_running() && !is_cut_off(self, replica.node);
-                let may_be_stalled = transfer.kind.is_recovery()
+                let may_be_stalled = transfer.operation.is_recovery()
                     || self.waits_for_data(&replica.id.deployment)
                     || self.is_using_safety_point(&replica.id.deployment);
                 if may_be_stalled && !is_running_job {
@@ -296,8 +295,8 @@ impl State {
     }
 
     /// Returns a transfer for which a queued one must wait.
-    pub fn find_earlier_transfer(&self, transfer: &VolumeTransfer) -> Option<&VolumeTransfer> {
-        let is_ahead = |other: &VolumeTransfer| {
+    pub fn find_earlier_transfer(&self, transfer: &Transfer) -> Option<&Transfer> {
+        let is_ahead = |other: &Transfer| {
             other.phase != TransferPhase::Queued
                 || (other.started_at, &other.id) < (transfer.started_at, &transfer.id)
         };
@@ -308,23 +307,23 @@ impl State {
 
     /// Returns whether a transfer waits for another one that is ahead of it. Apart from the urgent
     /// kinds, a deployment has one transfer at a time, and a node one outgoing move.
-    fn yields_to(&self, transfer: &VolumeTransfer, other: &VolumeTransfer) -> bool {
+    fn yields_to(&self, transfer: &Transfer, other: &Transfer) -> bool {
         // A safety point begins when nothing is in its way, and its copies wait for each other.
-        if transfer.kind == TransferKind::SafetyPoint {
+        if transfer.operation.is_safety_point() {
             return false;
         }
         let is_independent = self.supports(Feature::IndependentCopies);
-        if is_independent && transfer.kind == TransferKind::Copy {
+        if is_independent && transfer.operation.is_standing_copy() {
             return self.blocks_standing_copy(other, transfer);
         }
 
-        let overtakes = other.kind == TransferKind::Copy
-            || (transfer.kind == TransferKind::Restore && other.kind.is_backup());
-        if transfer.kind == TransferKind::Failover || (is_independent && overtakes) {
+        let overtakes = other.operation.is_standing_copy()
+            || (transfer.operation.is_restore() && other.operation.writes_backup());
+        if transfer.operation.is_failover() || (is_independent && overtakes) {
             return transfer.overlaps(other);
         }
 
-        let are_moves = [transfer, other].iter().all(|t| t.kind == TransferKind::Move);
+        let are_moves = [transfer, other].iter().all(|t| t.operation.is_move());
         (are_moves && other.from == transfer.from)
             || other
                 .all_volumes()
@@ -332,15 +331,11 @@ impl State {
     }
 
     /// Returns whether the update of a standing copy cannot run beside another transfer.
-    pub(crate) fn blocks_standing_copy(
-        &self,
-        other: &VolumeTransfer,
-        update: &VolumeTransfer,
-    ) -> bool {
+    pub(crate) fn blocks_standing_copy(&self, other: &Transfer, update: &Transfer) -> bool {
         if !other.is_undecided() || !other.overlaps(update) {
             return false;
         }
-        if other.kind == TransferKind::Copy {
+        if other.operation.is_standing_copy() {
             return true;
         }
         if other.phase == TransferPhase::Queued {
@@ -352,20 +347,22 @@ impl State {
         let is_written = |volume: &VolumeRef| {
             other.filled_volumes().iter().any(|filled| filled.name == volume.name)
         };
-        match other.kind {
-            TransferKind::Dump => stops_services,
+        match other.operation {
+            TransferOperation::Dump(_) => stops_services,
             // A backup updates the standing copy itself, and then only reads it.
-            TransferKind::Backup if other.phase == TransferPhase::Archiving => false,
-            TransferKind::Backup => {
+            TransferOperation::Backup(_) if other.phase == TransferPhase::Archiving => false,
+            TransferOperation::Backup(_) => {
                 let copy = self.copy(&other.copy);
                 stops_services
                     || other.consistency == CopyConsistency::Stop
                     || copy.is_some_and(|copy| copy.role == CopyRole::Standing)
             }
-            TransferKind::Export | TransferKind::Clone | TransferKind::SafetyPoint
+            TransferOperation::Export
+            | TransferOperation::Clone { .. }
+            | TransferOperation::SafetyPoint
                 if !update.volumes.iter().any(is_written) =>
             {
-                other.source_copy.is_none()
+                other.source_copy().is_none()
                     && (stops_services || other.consistency == CopyConsistency::Stop)
             }
             _ => true,

@@ -50,7 +50,7 @@ pub(super) fn explain_volume(
             continue;
         }
 
-        let name = format!("{} to {}", transfer.kind, transfer.to);
+        let name = format!("{} to {}", transfer.kind(), transfer.to);
         if transfer.has_ended() {
             ended.push((transfer.changed_at, format!("{name} {}", transfer.phase)));
         } else {

@@ -113,7 +113,7 @@ pub(super) fn assess_subject(state: &State, subject: &ProblemSubject) -> Subject
         Subject::Volume(id) => {
             // An overdue backup has only begun.
             let mut backups =
-                state.transfers().filter(|own| own.kind.is_backup() && !own.has_ended());
+                state.transfers().filter(|own| own.operation.writes_backup() && !own.has_ended());
             let is_pending =
                 backups.any(|own| own.volumes.iter().any(|volume| volume.id == id.as_str()));
             SubjectHealth::unless_pending(is_pending)

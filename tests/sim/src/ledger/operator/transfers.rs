@@ -10,6 +10,7 @@ use jaco_client::{
 use jaco_model::model::{
     CopyRole, Hazard, TransferKind, TransferPhase, VolumeDetails, VolumeState, VolumeTransfer,
 };
+use jaco_state::state::{BackupOperation, Transfer, TransferOperation};
 use rand::RngExt as _;
 
 use super::{Attempt, Checked, Operator};
@@ -124,7 +125,7 @@ impl Operator {
         if let Some(failed) = &failed {
             self.note(format_args!("  failed: {}", failed.reason.as_deref().unwrap_or_default()));
         }
-        Ok(failed)
+        Ok(failed.map(Into::into))
     }
 
     /// Tells the ledger what the open transfers have installed and replaced.
@@ -155,22 +156,22 @@ impl Operator {
         Ok(())
     }
 
-    fn note_result(&mut self, transfer: &VolumeTransfer, open: &OpenTransfer) {
-        if let Some(backup) = &transfer.backup
-            && transfer.kind == TransferKind::Backup
+    fn note_result(&mut self, transfer: &Transfer, open: &OpenTransfer) {
+        if let TransferOperation::Backup(BackupOperation { written: Some(backup), .. }) =
+            &transfer.operation
         {
             self.backups.add(backup, true, &self.writes);
         }
 
         // The operator has named the replaced data only if it could be seen.
-        let (node, is_named) = match transfer.kind {
+        let (node, is_named) = match transfer.kind() {
             TransferKind::Import | TransferKind::Clone => (&transfer.to, true),
             TransferKind::Restore => (&transfer.from, open.faults_before.is_some()),
             _ => return,
         };
         if is_named {
             let replaced = files::collect(&self.site.locate_copy(node, &transfer.id));
-            let owner = &transfer.destination.as_ref().unwrap_or(&transfer.volumes[0]).deployment;
+            let owner = &transfer.installed_volumes()[0].deployment;
             let is_own = |volume: &str| volume.starts_with(&format!("{owner}/"));
             self.writes.release(&replaced, is_own, self.in_a_week());
         }
@@ -267,7 +268,7 @@ impl Operator {
     pub(super) async fn import(&mut self) -> Checked {
         // The upload would wait in the queue for a node that only this operator can repair.
         let state = self.site.state();
-        let awaits_node = |transfer: &VolumeTransfer| {
+        let awaits_node = |transfer: &Transfer| {
             let is_up = |node| self.site.is_up(self.site.find_host(node));
             transfer.is_undecided() && !(is_up(&transfer.from) && is_up(&transfer.to))
         };

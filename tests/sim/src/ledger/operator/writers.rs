@@ -47,9 +47,11 @@ impl Operator {
     /// for that long after the loss.
     fn accept_failovers_of_vanished(&mut self) {
         let state = self.site.state();
-        for failover in
-            state.transfers().filter(|own| own.has_vanished_source && own.has_succeeded())
-        {
+        for failover in state.transfers().filter(|transfer| {
+            let failover = transfer.operation.as_failover();
+            failover.is_some_and(|failover| failover.has_vanished_source)
+                && transfer.has_succeeded()
+        }) {
             if self.may_fail_over && !self.accepted_failovers.contains(&failover.id) {
                 self.accepted_failovers.push(failover.id.clone());
                 self.writes.open(|id| failover.volumes.iter().any(|volume| volume.id == id));

@@ -13,8 +13,9 @@ use jaco_control::rpc::{
 };
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{BackupChange, VolumeBackup, VolumeBackupList, VolumeTransfer},
+    model::{BackupChange, VolumeBackup, VolumeBackupList},
 };
+use jaco_state::state::Transfer;
 
 use crate::world::streams::Streams;
 
@@ -55,11 +56,11 @@ impl BreakableData {
 
 #[async_trait]
 impl VolumeData for BreakableData {
-    async fn measure(&self, planned: &VolumeTransfer) -> Result<TransferEstimate, ApiError> {
+    async fn measure(&self, planned: &Transfer) -> Result<TransferEstimate, ApiError> {
         self.call(self.reach()?.measure(planned)).await
     }
 
-    async fn check_target(&self, planned: &VolumeTransfer) -> Result<(), ApiError> {
+    async fn check_target(&self, planned: &Transfer) -> Result<(), ApiError> {
         self.call(self.reach()?.check_target(planned)).await
     }
 

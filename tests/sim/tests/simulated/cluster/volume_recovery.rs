@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fs, time::Duration};
 
 use jaco_client::{PromoteOptions, RestoreOptions, VolumeBackupOptions};
 use jaco_engine::testing::cluster::host_name;
-use jaco_model::model::{CopyRole, Span, TransferKind};
+use jaco_model::model::{CopyRole, Span};
 use jaco_runtime::container::ContainerStatus;
 use jaco_sim::{run::scratch, world::streams::Streams};
 use tokio::time::{Instant, sleep};
@@ -145,7 +145,7 @@ impl Ledger {
         }
         let failover = state
             .transfers()
-            .filter(|t| t.kind == TransferKind::Failover)
+            .filter(|transfer| transfer.operation.is_failover())
             .max_by_key(|t| t.started_at)
             .unwrap();
         let reported: Span =

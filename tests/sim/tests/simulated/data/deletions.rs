@@ -9,6 +9,7 @@ use jaco_runtime::{
     container::{ContainerRequest, ContainerRuntime as _, VolumeRequest},
     testing::Op,
 };
+use jaco_state::state::Transfer;
 
 use super::*;
 
@@ -105,7 +106,7 @@ async fn a_retired_volume_that_returns_without_labels_does_not_block_its_node() 
     engine.create_volume(&unlabelled).await.unwrap();
     engine.delay(Op::RemoveVolume, Duration::from_secs(5));
     shop.site.switch_on(at).await;
-    shop.wait_until("the end", |state| state.transfers().all(VolumeTransfer::has_ended)).await;
+    shop.wait_until("the end", |state| state.transfers().all(Transfer::has_ended)).await;
 
     let back = MoveOptions::new().with_target_node(source.clone());
     shop.finish(shop.volume("shop/data").start_move(&back).await).await;

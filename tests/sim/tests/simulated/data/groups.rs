@@ -2,6 +2,7 @@
 
 use jaco_client::{CloneOptions, ExportOptions, MoveOptions, PromoteOptions};
 use jaco_model::model::VolumeRef;
+use jaco_state::state::Transfer;
 
 use super::*;
 
@@ -155,7 +156,7 @@ async fn a_volume_that_is_bound_to_a_directory_is_backed_up_and_the_directory_st
         if is_node_lost {
             shop.site.switch_on(shop.site.find_host(&node)).await;
         }
-        shop.wait_until("the end", |state| state.transfers().all(VolumeTransfer::has_ended)).await;
+        shop.wait_until("the end", |state| state.transfers().all(Transfer::has_ended)).await;
         shop.settle().await;
 
         assert_eq!(shop.read("shop/wal"), "old");

@@ -3,6 +3,7 @@
 use jaco_client::{MoveOptions, PromoteOptions};
 use jaco_model::model::{CopyRole, TransferKind};
 use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
+use jaco_state::state::Transfer;
 
 use super::*;
 
@@ -56,7 +57,7 @@ async fn a_diverged_copy_outlives_the_removal_of_its_node_and_its_own() {
     let promotion = shop.volume("shop/data").start_promotion(&PromoteOptions::new()).await;
     promotion.unwrap().wait().await.unwrap();
     shop.site.switch_on(shop.site.find_host(&node)).await;
-    shop.wait_until("the end", |state| state.transfers().all(VolumeTransfer::has_ended)).await;
+    shop.wait_until("the end", |state| state.transfers().all(Transfer::has_ended)).await;
     shop.settle().await;
 
     shop.lose(&node).await;

@@ -128,7 +128,7 @@ impl Shop {
                 began.elapsed() < WAIT_TIMEOUT,
                 "waited in vain for {goal}: {:#?}\n{:#?}",
                 Vec::from_iter(state.replicas().map(|own| (&own.id, &own.observed.reason))),
-                Vec::from_iter(state.transfers().map(|own| (own.kind, own.phase, &own.reason))),
+                Vec::from_iter(state.transfers().map(|own| (own.kind(), own.phase, &own.reason))),
             );
             sleep(POLL_INTERVAL).await;
             self.site.connect();

@@ -9,9 +9,10 @@ use futures::{
 };
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{BackupChange, NodeName, Span, VolumeBackup, VolumeBackupList, VolumeTransfer},
+    model::{BackupChange, NodeName, Span, VolumeBackup, VolumeBackupList},
     pb::{self, relay_client::RelayClient, relay_volume_input, relay_volume_output},
 };
+use jaco_state::state::Transfer;
 use tonic::{Response, Status, Streaming, transport::Channel};
 
 use super::{
@@ -68,7 +69,7 @@ fn write_input(transfer: &str, chunks: VolumeChunks) -> BoxStream<'static, pb::R
 
 #[async_trait]
 impl VolumeData for VolumeDataClient {
-    async fn measure(&self, planned: &VolumeTransfer) -> Result<TransferEstimate, ApiError> {
+    async fn measure(&self, planned: &Transfer) -> Result<TransferEstimate, ApiError> {
         let request = pb::RelayPlannedTransfer { transfer: Some(planned.clone().into()) };
         let estimate = self.accept(self.client().measure_transfer(request).await)?;
         Ok(TransferEstimate {
@@ -78,7 +79,7 @@ impl VolumeData for VolumeDataClient {
         })
     }
 
-    async fn check_target(&self, planned: &VolumeTransfer) -> Result<(), ApiError> {
+    async fn check_target(&self, planned: &Transfer) -> Result<(), ApiError> {
         let request = pb::RelayPlannedTransfer { transfer: Some(planned.clone().into()) };
         self.accept(self.client().check_transfer_target(request).await)?;
         Ok(())

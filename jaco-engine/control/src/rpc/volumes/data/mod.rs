@@ -15,9 +15,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{
-        BackupChange, BackupTarget, NodeName, Span, VolumeBackup, VolumeBackupList, VolumeTransfer,
-    },
+    model::{BackupChange, BackupTarget, NodeName, Span, VolumeBackup, VolumeBackupList},
 };
 use zeroize::Zeroizing;
 
@@ -25,6 +23,7 @@ use crate::control::TakeBackup;
 use crate::rpc::{Api, nodes};
 pub(super) use chunks::{read_chunks, respond};
 use client::VolumeDataClient;
+use jaco_state::state::Transfer;
 
 /// Messages of a copy, or pieces of an archive, a dump or a file.
 ///
@@ -44,7 +43,7 @@ pub struct TransferEstimate {
 }
 
 impl TransferEstimate {
-    pub(super) fn apply_to(self, planned: &mut VolumeTransfer) {
+    pub(super) fn apply_to(self, planned: &mut Transfer) {
         planned.total_bytes = self.total_bytes;
         planned.expected_downtime = self.expected_downtime;
         planned.reason = self.warning;
@@ -75,10 +74,10 @@ pub struct BackupListQuery {
 #[async_trait]
 pub trait VolumeData: Send + Sync {
     /// Checks that the node can be the source of a planned transfer, and estimates its cost.
-    async fn measure(&self, planned: &VolumeTransfer) -> Result<TransferEstimate, ApiError>;
+    async fn measure(&self, planned: &Transfer) -> Result<TransferEstimate, ApiError>;
 
     /// Checks that the node can be the target of a planned transfer.
-    async fn check_target(&self, planned: &VolumeTransfer) -> Result<(), ApiError>;
+    async fn check_target(&self, planned: &Transfer) -> Result<(), ApiError>;
 
     /// Returns the progress of the node's part in a transfer.
     async fn read_progress(&self, transfer: &str) -> Result<ReportedProgress, ApiError>;

@@ -3,8 +3,7 @@
 use jaco_model::{
     error::{ApiError, ErrorSubcode},
     model::{
-        AuditType, CopyRole, DeletionCause, DeploymentName, DeploymentPhase, TransferKind,
-        VolumeRef, VolumeTransfer, units,
+        AuditType, CopyRole, DeletionCause, DeploymentName, DeploymentPhase, VolumeRef, units,
     },
 };
 use serde::{Deserialize, Serialize};
@@ -13,8 +12,8 @@ use super::{data_rollback, open_rollout, withdraw_replica};
 use crate::{
     command::{RolloutEnd, StartTransfer, rejection::Rejection, rollout, volumes::transfers},
     state::{
-        PendingSafetyPoint, SafetyPointPart, SafetyStage, StoredSafetyPoint, Transaction, payload,
-        was_rolled_back,
+        PendingSafetyPoint, SafetyPointPart, SafetyStage, StoredSafetyPoint, Transaction, Transfer,
+        TransferOperation, payload, was_rolled_back,
     },
     summary::is_rolling_out,
 };
@@ -144,9 +143,9 @@ fn start_transfers(tx: &mut Transaction<'_>, name: &DeploymentName) -> Result<()
     let mut parts = Vec::new();
     for (node, volumes) in scope.groups {
         let seed = format!("safety point {} {}", tx.view().index(), parts.len());
-        let kind = TransferKind::SafetyPoint;
+        let operation = TransferOperation::SafetyPoint;
         let mut transfer =
-            VolumeTransfer::new(&seed, kind, volumes.clone(), node.clone(), node.clone());
+            Transfer::new(&seed, operation, volumes.clone(), node.clone(), node.clone());
         transfer.consistency = tx.view().copy_policy(&volumes).consistency;
         parts.push(SafetyPointPart { copy: transfer.copy.clone(), node, volumes });
         StartTransfer(transfer).apply(tx)?;
@@ -161,18 +160,14 @@ fn start_transfers(tx: &mut Transaction<'_>, name: &DeploymentName) -> Result<()
 }
 
 /// Records that a copy lacks only its last pass.
-pub(in crate::command) fn record_primed(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
+pub(in crate::command) fn record_primed(tx: &mut Transaction<'_>, transfer: &Transfer) {
     let Some(volume) = transfer.volumes.first() else { return };
     edit_pending(tx, &volume.deployment, |pending| {
         pending.primed.insert(transfer.copy.clone());
     });
 }
 
-pub(super) fn record_result(
-    tx: &mut Transaction<'_>,
-    name: &DeploymentName,
-    ended: &VolumeTransfer,
-) {
+pub(super) fn record_result(tx: &mut Transaction<'_>, name: &DeploymentName, ended: &Transfer) {
     if tx.view().find_pending_safety_point(ended).is_none() {
         return;
     }

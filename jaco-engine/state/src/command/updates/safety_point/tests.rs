@@ -1,4 +1,4 @@
-use jaco_model::model::{CopyRole, TransferKind};
+use jaco_model::model::CopyRole;
 
 use super::*;
 use crate::testing::{
@@ -42,7 +42,7 @@ fn a_pending_point_starts_over_without_disturbing_other_transfers() {
     let pending = PendingSafetyPoint { point: take_point(&mut rows, 7), ..Default::default() };
     rows.change(|tx| tx.edit_updates(&shop, |record| record.pending = Some(pending)));
     let transfers =
-        ["7", "other"].map(|copy| rows.put_transfer(TransferKind::Export, copy, |_| {}));
+        ["7", "other"].map(|copy| rows.put_transfer(TransferOperation::Export, copy, |_| {}));
 
     rows.change(|tx| discard_copies(tx, &shop));
     assert_eq!(rows.describe_copy("7"), "deleted");

@@ -2,10 +2,10 @@
 
 use jaco_model::model::{
     BackedUpVolume, BackupCoverage, CopyRole, DeletionCause, Feature, NodeName, Timestamp,
-    TransferKind, VolumeBackup, VolumeBackupStatus, VolumeRef, VolumeTransfer,
+    VolumeBackup, VolumeBackupStatus, VolumeRef,
 };
 
-use crate::state::{State, Transaction, VolumeRecord, find_coverage};
+use crate::state::{State, Transaction, Transfer, TransferOperation, VolumeRecord, find_coverage};
 
 /// Makes a backup the newest one of a volume in it.
 pub(in crate::command) fn set_newest(
@@ -34,7 +34,7 @@ pub(in crate::command) fn set_newest(
 /// it has restored, or one of the data from which the new one has forked.
 pub(super) fn carry_coverage(
     tx: &mut Transaction<'_>,
-    transfer: &VolumeTransfer,
+    transfer: &Transfer,
     volume: &VolumeRef,
     record: &VolumeRecord,
 ) {
@@ -46,10 +46,10 @@ pub(super) fn carry_coverage(
     let old = state.backup_status(&volume.name);
 
     // Under another id, a restore would not find that backup again.
-    if transfer.kind == TransferKind::Restore
+    if let TransferOperation::Restore(restore) = &transfer.operation
         && let Some((backup, stored)) = transfer.find_restored(volume)
         && stored.volume.id == volume.id
-        && !transfer.is_partial
+        && !restore.is_partial
     {
         return tx.update_backup_status(volume, |status| {
             // A restored cluster does not know the backups that are newer than its own.
@@ -77,11 +77,7 @@ pub(super) fn carry_coverage(
     }
 }
 
-pub(super) fn record_success(
-    tx: &mut Transaction<'_>,
-    transfer: &VolumeTransfer,
-    backup: &VolumeBackup,
-) {
+pub(super) fn record_success(tx: &mut Transaction<'_>, transfer: &Transfer, backup: &VolumeBackup) {
     let now = tx.at();
     let state = tx.view().clone();
     for stored in &backup.volumes {
@@ -101,8 +97,8 @@ pub(super) fn record_success(
     }
 }
 
-pub(super) fn record_failure(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
-    if !transfer.kind.is_backup() {
+pub(super) fn record_failure(tx: &mut Transaction<'_>, transfer: &Transfer) {
+    if !transfer.operation.writes_backup() {
         return;
     }
 
@@ -154,7 +150,8 @@ fn may_have_backup(state: &State, record: &VolumeRecord) -> bool {
         return false;
     }
     if state.supports(Feature::DataLineage) {
-        let mut restores = state.transfers().filter(|t| t.kind.is_recovery() && t.is_undecided());
+        let mut restores =
+            state.transfers().filter(|t| t.operation.is_recovery() && t.is_undecided());
         if restores.any(|restore| restore.volumes.iter().any(|own| own.name == volume.name)) {
             return true;
         }

@@ -12,8 +12,7 @@ use crate::state::row::{Row, from_json, json};
 impl Row for StartTransfer {
     type Message = pb::VolumeTransfer;
     fn write(&self) -> pb::VolumeTransfer {
-        // They are only for the caller, and a node of 0.1.2 stops at an entry that has them.
-        pb::VolumeTransfer { warnings: Vec::new(), ..self.0.write() }
+        self.0.write()
     }
     fn read(m: pb::VolumeTransfer) -> Result<Self, InvalidMessage> {
         m.try_into().map(Self)

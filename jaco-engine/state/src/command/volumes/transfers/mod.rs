@@ -12,8 +12,8 @@ mod switch;
 use jaco_model::{
     error::ErrorCode,
     model::{
-        AuditType, DeletionCause, Feature, NodeName, Span, Timestamp, TransferKind, TransferPhase,
-        VolumeBackup, VolumeRef, VolumeTransfer,
+        AuditType, DeletionCause, Feature, NodeName, Span, Timestamp, TransferPhase, VolumeBackup,
+        VolumeRef,
     },
 };
 use serde::{Deserialize, Serialize};
@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 pub(in crate::command) use self::switch::remove_run;
 use crate::{
     command::{Outcome, rejection::Rejection, updates},
-    state::{State, Transaction, payload},
+    state::{State, Transaction, Transfer, TransferOperation, payload},
 };
 
 /// The number of ended transfers that the state keeps, and of those that a volume may have queued.
@@ -29,7 +29,7 @@ const MAX_LISTED_TRANSFERS: usize = 100;
 
 /// Queues a transfer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StartTransfer(pub VolumeTransfer);
+pub struct StartTransfer(pub Transfer);
 
 /// Takes a transfer to its next phase.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,7 +119,6 @@ impl StartTransfer {
         transfer.started_at = tx.at();
         transfer.changed_at = tx.at();
         transfer.reason = None;
-        transfer.warnings.clear();
         note_lost_source(tx.view(), &mut transfer);
         audit(tx, &transfer, "started");
         tx.put_transfer(transfer);
@@ -128,38 +127,38 @@ impl StartTransfer {
 }
 
 /// Remembers if the source of a recovery is down. Its data then has writes that nobody has named.
-fn note_lost_source(state: &State, transfer: &mut VolumeTransfer) {
-    transfer.has_lost_source |= transfer.kind.is_recovery()
-        && state.is_down(&transfer.from)
-        && state.supports(Feature::DataLineage);
+fn note_lost_source(state: &State, transfer: &mut Transfer) {
+    if state.is_down(&transfer.from) && state.supports(Feature::DataLineage) {
+        transfer.operation.note_lost_source();
+    }
 }
 
 /// Refuses a transfer behind a move, which is about to take its volumes away, or in a full queue.
-fn check_queue(state: &State, transfer: &VolumeTransfer) -> Result<(), Rejection> {
+fn check_queue(state: &State, transfer: &Transfer) -> Result<(), Rejection> {
     let earlier: Vec<_> = state
         .transfers()
         .filter(|other| other.is_undecided() && other.overlaps(transfer))
         .collect();
     let is_full = earlier.len() >= MAX_LISTED_TRANSFERS;
 
-    match earlier.iter().find(|other| is_full || other.kind == TransferKind::Move) {
+    match earlier.iter().find(|other| is_full || other.operation.is_move()) {
         Some(other) => Err(refuse_busy(other)),
         None => Ok(()),
     }
 }
 
-pub(super) fn refuse_busy(transfer: &VolumeTransfer) -> Rejection {
+pub(super) fn refuse_busy(transfer: &Transfer) -> Rejection {
     let volumes = VolumeRef::join(&transfer.volumes);
     let hint = format!(
         "wait for it with `jaco volume transfers --wait`, or run `jaco volume cancel {}`",
         transfer.id
     );
-    Rejection::conflict(format!("the {} of {volumes} has not ended", transfer.kind)).hint(hint)
+    Rejection::conflict(format!("the {} of {volumes} has not ended", transfer.kind())).hint(hint)
 }
 
 impl AdvanceTransfer {
     pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
-        let is_current = |row: &&VolumeTransfer| self.step.is_none_or(|step| step == row.step);
+        let is_current = |row: &&Transfer| self.step.is_none_or(|step| step == row.step);
         let Some(mut transfer) = tx.view().transfer(&self.id).filter(is_current).cloned() else {
             return Err(Rejection::conflict("the transfer has changed"));
         };
@@ -178,11 +177,11 @@ impl AdvanceTransfer {
         Ok(Outcome::Done)
     }
 
-    fn may_fail(&self, transfer: &VolumeTransfer) -> bool {
+    fn may_fail(&self, transfer: &Transfer) -> bool {
         // Only the target knows whether it has begun to exchange the data of a volume. A move
         // exchanges none, because its source keeps the data until the switch.
         let is_exchanging =
-            transfer.phase == TransferPhase::Installing && transfer.kind != TransferKind::Move;
+            transfer.phase == TransferPhase::Installing && !transfer.operation.is_move();
         let is_cancellation = self.step.is_none();
         transfer.is_undecided() && !(is_exchanging && is_cancellation)
     }
@@ -193,21 +192,17 @@ fn reject(message: String) -> Rejection {
     Rejection::new(ErrorCode::TransferFailed, message)
 }
 
-pub(in crate::command) fn fail(
-    tx: &mut Transaction<'_>,
-    mut transfer: VolumeTransfer,
-    reason: &str,
-) {
+pub(in crate::command) fn fail(tx: &mut Transaction<'_>, mut transfer: Transfer, reason: &str) {
     transfer.reason = Some(reason.to_owned());
     copies::abandon(tx, &transfer);
     backups::record_failure(tx, &transfer);
-    if transfer.kind == TransferKind::Move && transfer.phase == TransferPhase::Installing {
+    if transfer.operation.is_move() && transfer.phase == TransferPhase::Installing {
         switch::record_leftovers(tx, &transfer);
     }
     enter(tx, transfer, TransferPhase::Failed);
 }
 
-fn enter(tx: &mut Transaction<'_>, mut transfer: VolumeTransfer, phase: TransferPhase) {
+fn enter(tx: &mut Transaction<'_>, mut transfer: Transfer, phase: TransferPhase) {
     transfer.phase = phase;
     transfer.changed_at = tx.at();
     transfer.step += 1;
@@ -217,7 +212,7 @@ fn enter(tx: &mut Transaction<'_>, mut transfer: VolumeTransfer, phase: Transfer
 
     // What a target sets aside for volumes that come from elsewhere is only their empty directories
     // and their sent files.
-    let has_moved = transfer.from != transfer.to && transfer.destination.is_none();
+    let has_moved = transfer.from != transfer.to && !transfer.operation.fills_volumes();
     if phase == TransferPhase::Retiring && has_moved {
         tx.put_tombstone(&transfer.to, &transfer.id, DeletionCause::Temporary);
     }
@@ -230,7 +225,7 @@ fn enter(tx: &mut Transaction<'_>, mut transfer: VolumeTransfer, phase: Transfer
         updates::follow_transfer(tx, &transfer);
 
         // The row of a standing copy or a safety point has the result.
-        if matches!(transfer.kind, TransferKind::Copy | TransferKind::SafetyPoint) {
+        if transfer.operation.is_standing_copy() || transfer.operation.is_safety_point() {
             tx.remove_transfer(&transfer.id);
             return;
         }
@@ -257,7 +252,7 @@ fn forget_oldest_ended(tx: &mut Transaction<'_>) {
 
 /// Ends the transfers of a node that leaves the cluster, and forgets its copies.
 pub(in crate::command) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName) {
-    let needs_node = |transfer: &&VolumeTransfer| {
+    let needs_node = |transfer: &&Transfer| {
         let (interrupted, _) = transfer.interrupted_volumes();
         !transfer.has_ended() && (transfer.to == *node || interrupted == node)
     };
@@ -266,14 +261,14 @@ pub(in crate::command) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName)
     for mut transfer in open {
         // Only the source of a failover can correct its loss, so what was announced stands.
         if transfer.from == *node {
-            transfer.assumed_loss = None;
+            transfer.operation.confirm_loss();
         }
 
         // A copy that is becoming the volume may be all that is left, and a restore needs no source.
         let is_restore =
-            transfer.kind == TransferKind::Restore && tx.view().supports(Feature::DataLineage);
+            transfer.operation.is_restore() && tx.view().supports(Feature::DataLineage);
         let continues = match transfer.phase {
-            TransferPhase::Installing => transfer.kind.is_recovery(),
+            TransferPhase::Installing => transfer.operation.is_recovery(),
             _ => is_restore && transfer.is_undecided(),
         };
         if continues && transfer.to != *node {
@@ -293,10 +288,12 @@ pub(in crate::command) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName)
 }
 
 /// Audits a transfer for each volume that it concerns.
-fn audit(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, result: &str) {
-    let Some(audit_type) = AuditType::of_transfer(transfer.kind) else { return };
+fn audit(tx: &mut Transaction<'_>, transfer: &Transfer, result: &str) {
+    let Some(audit_type) = AuditType::of_transfer(transfer.kind()) else { return };
 
-    for volume in transfer.all_volumes().skip(usize::from(transfer.kind == TransferKind::Import)) {
+    // An import fills its own volume, which it would otherwise list twice.
+    let is_import = matches!(transfer.operation, TransferOperation::Import { .. });
+    for volume in transfer.all_volumes().skip(usize::from(is_import)) {
         let mut facts = payload([
             ("deployment", volume.deployment.to_string()),
             ("volume", volume.id.clone()),
@@ -305,9 +302,9 @@ fn audit(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, result: &str) {
             ("to", transfer.to.to_string()),
             ("result", result.to_owned()),
         ]);
-        let backup = match transfer.kind {
-            TransferKind::Restore => transfer.find_restored(volume).map(|(backup, _)| backup),
-            _ => transfer.backup.as_deref(),
+        let backup = match transfer.operation.as_backup() {
+            Some(backup) => backup.written.as_deref(),
+            None => transfer.find_restored(volume).map(|(backup, _)| backup),
         };
         facts.extend(backup.map(|backup| ("backup".to_owned(), backup.id.clone())));
         facts.extend(transfer.reason.clone().map(|reason| ("reason".to_owned(), reason)));

@@ -2,25 +2,25 @@
 //!
 //! Members of 0.1.2 apply the same entries, so the result of an existing case must never change.
 
-use jaco_model::model::{Timestamp, TransferKind, TransferPhase, VolumeRef, VolumeTransfer};
+use jaco_model::model::{Timestamp, TransferPhase, VolumeRef};
 
 use super::{TransferEvent, backups, copies, recovery, switch};
 use crate::{
     command::{rejection::Rejection, updates::safety_point},
     scheduler::failover::{correct_loss, describe_unchecked_loss},
-    state::Transaction,
+    state::{Transaction, Transfer, TransferOperation},
 };
 
 /// Applies the effects of an event, and returns the next phase.
 pub(super) fn apply_event(
     tx: &mut Transaction<'_>,
-    transfer: &mut VolumeTransfer,
+    transfer: &mut Transfer,
     event: &TransferEvent,
 ) -> Result<TransferPhase, Rejection> {
     use {TransferEvent as Event, TransferPhase::*};
 
     // The services of other kinds run again before the captured last pass is sent.
-    let last_pass_phase = if transfer.kind == TransferKind::Move { Stopped } else { Copying };
+    let last_pass_phase = if transfer.operation.is_move() { Stopped } else { Copying };
 
     match (transfer.phase, event) {
         (Queued, Event::Begin) if tx.view().find_earlier_transfer(transfer).is_none() => {
@@ -52,7 +52,9 @@ pub(super) fn apply_event(
             Ok(Ready)
         }
         (Archiving, Event::Archived { backup, warning }) => {
-            transfer.backup = Some(backup.clone());
+            if let Some(operation) = transfer.operation.as_backup_mut() {
+                operation.written = Some(backup.clone());
+            }
             transfer.reason = warning.clone();
             backups::record_success(tx, transfer, backup);
             Ok(Done)
@@ -80,31 +82,35 @@ pub(super) fn apply_event(
 /// the loss that a failover has assumed.
 fn retire(
     tx: &mut Transaction<'_>,
-    transfer: &mut VolumeTransfer,
+    transfer: &mut Transfer,
     correction: Option<String>,
 ) -> Result<TransferPhase, Rejection> {
     match correction {
         Some(loss) => transfer.reason = Some(loss),
-        None => transfer.assumed_loss = None,
+        None => transfer.operation.confirm_loss(),
     }
     switch::retire(tx, transfer)?;
     Ok(TransferPhase::Done)
 }
 
-fn begin(
-    tx: &mut Transaction<'_>,
-    transfer: &mut VolumeTransfer,
-) -> Result<TransferPhase, Rejection> {
+fn begin(tx: &mut Transaction<'_>, transfer: &mut Transfer) -> Result<TransferPhase, Rejection> {
     switch::check_source(tx.view(), transfer)?;
 
-    match transfer.kind {
-        TransferKind::Dump => Ok(TransferPhase::Archiving),
-        TransferKind::Restore if transfer.source_copy.is_some() => Ok(TransferPhase::Ready),
-        TransferKind::Failover => {
+    match transfer.operation {
+        TransferOperation::Dump(_) => Ok(TransferPhase::Archiving),
+        TransferOperation::Reinstate { .. } => Ok(TransferPhase::Ready),
+        TransferOperation::Failover(_) => {
             recovery::begin_failover(tx, transfer)?;
             Ok(TransferPhase::Installing)
         }
-        _ => {
+        TransferOperation::Move
+        | TransferOperation::StandingCopy { .. }
+        | TransferOperation::SafetyPoint
+        | TransferOperation::Export
+        | TransferOperation::Clone { .. }
+        | TransferOperation::Import { .. }
+        | TransferOperation::Backup(_)
+        | TransferOperation::Restore(_) => {
             copies::provide(tx, transfer);
             Ok(TransferPhase::Copying)
         }
@@ -113,10 +119,10 @@ fn begin(
 
 fn stop_for_last_pass(
     tx: &mut Transaction<'_>,
-    transfer: &VolumeTransfer,
+    transfer: &Transfer,
 ) -> Result<TransferPhase, Rejection> {
     // The services must not stop for a move that can no longer succeed.
-    if transfer.kind == TransferKind::Move {
+    if transfer.operation.is_move() {
         switch::check_target(tx.view(), transfer)?;
     }
     switch::stop_replicas(tx, transfer)?;
@@ -126,28 +132,27 @@ fn stop_for_last_pass(
 /// Returns the phase that follows a complete copy.
 fn choose_use_of_copy(
     tx: &Transaction<'_>,
-    transfer: &VolumeTransfer,
+    transfer: &Transfer,
 ) -> Result<TransferPhase, Rejection> {
-    if transfer.destination.is_some() {
-        return Ok(TransferPhase::Ready);
-    }
-
-    match transfer.kind {
-        TransferKind::Move => {
+    match transfer.operation {
+        TransferOperation::Clone { .. } | TransferOperation::Import { .. } => {
+            Ok(TransferPhase::Ready)
+        }
+        TransferOperation::Move => {
             switch::check_target(tx.view(), transfer)?;
             Ok(TransferPhase::Installing)
         }
-        TransferKind::Backup => Ok(TransferPhase::Archiving),
+        TransferOperation::Backup(_) => Ok(TransferPhase::Archiving),
         _ => Ok(TransferPhase::Done),
     }
 }
 
 fn stop_for_installation(
     tx: &mut Transaction<'_>,
-    transfer: &VolumeTransfer,
+    transfer: &Transfer,
 ) -> Result<TransferPhase, Rejection> {
     // The services of a restore may run on another node, which must confirm that they have stopped.
-    if transfer.kind == TransferKind::Restore {
+    if transfer.operation.is_restore() {
         recovery::stop_replicas(tx, transfer)?;
         return Ok(TransferPhase::Stopped);
     }
@@ -159,11 +164,13 @@ fn stop_for_installation(
 
 fn switch_to_copy(
     tx: &mut Transaction<'_>,
-    transfer: &VolumeTransfer,
+    transfer: &Transfer,
 ) -> Result<TransferPhase, Rejection> {
-    match transfer.kind {
-        TransferKind::Restore | TransferKind::Failover => recovery::switch(tx, transfer),
-        TransferKind::Move => {
+    match transfer.operation {
+        TransferOperation::Restore(_)
+        | TransferOperation::Reinstate { .. }
+        | TransferOperation::Failover(_) => recovery::switch(tx, transfer),
+        TransferOperation::Move => {
             let to = switch::check_target(tx.view(), transfer)?;
             switch::move_group(tx, transfer, to)?;
             Ok(TransferPhase::Retiring)

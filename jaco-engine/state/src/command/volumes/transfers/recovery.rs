@@ -1,8 +1,6 @@
 //! Switches services to a backup or a standing copy, whether or not their node responds.
 
-use jaco_model::model::{
-    Feature, Node, NodeId, ReplicaId, TransferPhase, VolumeRef, VolumeTransfer,
-};
+use jaco_model::model::{Feature, Node, NodeId, ReplicaId, TransferPhase, VolumeRef};
 
 use super::{fail, reject, switch};
 use crate::{
@@ -15,13 +13,13 @@ use crate::{
         failover::{find_assumed_loss, find_outage, plan_failover},
         lost::FENCE_MARGIN,
     },
-    state::{ReplicaVolume, Transaction},
+    state::{ReplicaVolume, Transaction, Transfer, TransferOperation},
 };
 
 /// Ends the other restores of a whole application when one fails or is cancelled, so that its
 /// volumes do not end up at different times. Lost data is better old than absent, and is restored.
-pub(super) fn end_rest_of_application(tx: &mut Transaction<'_>, failed: &VolumeTransfer) {
-    if !failed.holds_clients {
+pub(super) fn end_rest_of_application(tx: &mut Transaction<'_>, failed: &Transfer) {
+    if !failed.operation.holds_clients() {
         return;
     }
 
@@ -31,7 +29,7 @@ pub(super) fn end_rest_of_application(tx: &mut Transaction<'_>, failed: &VolumeT
         let may_end = other.is_undecided() && other.phase != TransferPhase::Installing;
         let replaces_data =
             other.volumes.iter().all(|own| is_owned(own) && !state.has_lost_data(own));
-        other.holds_clients && other.id != failed.id && may_end && replaces_data
+        other.operation.holds_clients() && other.id != failed.id && may_end && replaces_data
     });
 
     let reason = format!("it stays as it is, like {}", VolumeRef::join(&failed.volumes));
@@ -42,16 +40,16 @@ pub(super) fn end_rest_of_application(tx: &mut Transaction<'_>, failed: &VolumeT
 
 /// Ends the transfers that a recovery would otherwise wait for, because they wait for its lost
 /// source or read its copy.
-pub(super) fn end_stranded_transfers(tx: &mut Transaction<'_>, recovery: &VolumeTransfer) {
+pub(super) fn end_stranded_transfers(tx: &mut Transaction<'_>, recovery: &Transfer) {
     let state = tx.view().clone();
     let lost = &recovery.from;
-    if !recovery.kind.is_recovery() || !state.is_down(lost) {
+    if !recovery.operation.is_recovery() || !state.is_down(lost) {
         return;
     }
 
-    let is_in_the_way = |other: &&VolumeTransfer| other.is_undecided() && other.overlaps(recovery);
+    let is_in_the_way = |other: &&Transfer| other.is_undecided() && other.overlaps(recovery);
     for other in state.transfers().filter(is_in_the_way) {
-        let continues = other.kind.is_recovery() || other.phase == TransferPhase::Installing;
+        let continues = other.operation.is_recovery() || other.phase == TransferPhase::Installing;
         if other.to == *lost || !continues {
             fail(tx, other.clone(), &format!("{lost} is down"));
         }
@@ -61,7 +59,7 @@ pub(super) fn end_stranded_transfers(tx: &mut Transaction<'_>, recovery: &Volume
 /// Decides a failover. From this entry on, the lost node does not start the services again.
 pub(super) fn begin_failover(
     tx: &mut Transaction<'_>,
-    transfer: &mut VolumeTransfer,
+    transfer: &mut Transfer,
 ) -> Result<(), Rejection> {
     if transfer.is_disposal() {
         transfer.reason = Some("it is disposable, and starts empty".to_owned());
@@ -90,8 +88,10 @@ pub(super) fn begin_failover(
     // Planning again checks the copy and the target, and describes the loss as it is now.
     let copy = copy.ok_or_else(|| reject("its copy was removed".to_owned()))?;
     transfer.reason = plan_failover(state, copy, "", tx.at()).map_err(reject)?.reason;
-    if state.supports(Feature::StandbyStatus) {
-        transfer.assumed_loss = find_assumed_loss(state, copy, source);
+    if let TransferOperation::Failover(failover) = &mut transfer.operation
+        && state.supports(Feature::StandbyStatus)
+    {
+        failover.assumed_loss = find_assumed_loss(state, copy, source);
     }
     stop_replicas(tx, transfer)
 }
@@ -100,7 +100,7 @@ pub(super) fn begin_failover(
 /// start twice.
 pub(super) fn stop_replicas(
     tx: &mut Transaction<'_>,
-    transfer: &VolumeTransfer,
+    transfer: &Transfer,
 ) -> Result<(), Rejection> {
     switch::check_source(tx.view(), transfer)?;
     switch::check_obstacle(tx.view(), transfer)?;
@@ -114,7 +114,7 @@ pub(super) fn stop_replicas(
 /// Gives the services the installed data, and returns the next phase.
 pub(super) fn switch(
     tx: &mut Transaction<'_>,
-    transfer: &VolumeTransfer,
+    transfer: &Transfer,
 ) -> Result<TransferPhase, Rejection> {
     let to = switch::find_node(tx.view(), &transfer.to)?;
     let judge = |volume: &VolumeRef| switch::judge_former_data(tx.view(), transfer, &volume.name);
@@ -147,7 +147,7 @@ pub(super) fn switch(
 
 /// Takes waiting services off a node that is no part of their recovery, so that they are placed
 /// beside their data.
-fn release_placeholder(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, volume: &VolumeRef) {
+fn release_placeholder(tx: &mut Transaction<'_>, transfer: &Transfer, volume: &VolumeRef) {
     let state = tx.view().clone();
     let Some(placeholder) = state.find_placeholder(&volume.name) else { return };
     let node = placeholder.volume.node;

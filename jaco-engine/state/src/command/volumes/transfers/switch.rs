@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use jaco_model::model::{
     DeletionCause, Feature, Intent, MainContainerRef, NodeId, NodeName, NodeStatus, Observation,
-    Replica, TransferKind, Volume, VolumeRef, VolumeTransfer,
+    Replica, Volume, VolumeRef,
 };
 
 use super::{backups, copies, reject};
@@ -25,8 +25,8 @@ use crate::{
     },
     scheduler::transfers::refuse_target,
     state::{
-        ReplicaVolume, State, StorageCondition, StoredRevision, Transaction, VolumeRecord,
-        is_host_path, unbind_from_paths,
+        ReplicaVolume, State, StorageCondition, StoredRevision, Transaction, Transfer,
+        TransferOperation, VolumeRecord, is_host_path, unbind_from_paths,
     },
 };
 
@@ -35,7 +35,7 @@ pub(super) fn find_node(state: &State, name: &NodeName) -> Result<NodeId, Reject
 }
 
 /// Checks that the source of a transfer is what it was at the request.
-pub(super) fn check_source(state: &State, transfer: &VolumeTransfer) -> Result<(), Rejection> {
+pub(super) fn check_source(state: &State, transfer: &Transfer) -> Result<(), Rejection> {
     find_node(state, &transfer.from)?;
     find_node(state, &transfer.to)?;
 
@@ -47,25 +47,28 @@ pub(super) fn check_source(state: &State, transfer: &VolumeTransfer) -> Result<(
     Ok(())
 }
 
-fn is_on_source(state: &State, transfer: &VolumeTransfer, volume: &VolumeRef) -> bool {
-    if transfer.source_copy.as_ref().is_some_and(|copy| state.copy(copy).is_none()) {
+fn is_on_source(state: &State, transfer: &Transfer, volume: &VolumeRef) -> bool {
+    if transfer.source_copy().is_some_and(|copy| state.copy(copy).is_none()) {
         return false;
     }
 
-    match transfer.kind {
+    let is_live = state.live_volume(&volume.name, &transfer.from).is_some();
+    match transfer.operation {
         // A restore may create a volume, or fill one that only holds the place of lost data.
-        TransferKind::Restore if state.volume(&volume.name).is_none() => true,
-        TransferKind::Restore if state.find_placeholder(&volume.name).is_some() => true,
-        TransferKind::Restore => state.live_volume(&volume.name, &transfer.from).is_some(),
+        TransferOperation::Restore(_) | TransferOperation::Reinstate { .. } => {
+            is_live
+                || state.volume(&volume.name).is_none()
+                || state.find_placeholder(&volume.name).is_some()
+        }
         // These read no volume.
-        TransferKind::Import => true,
-        _ if transfer.source_copy.is_some() => true,
-        _ => state.live_volume(&volume.name, &transfer.from).is_some(),
+        TransferOperation::Import { .. }
+        | TransferOperation::Clone { source_copy: Some(_), .. } => true,
+        _ => is_live,
     }
 }
 
 /// Checks that the group of a move is unchanged, and may still run on the target.
-pub(super) fn check_target(state: &State, transfer: &VolumeTransfer) -> Result<NodeId, Rejection> {
+pub(super) fn check_target(state: &State, transfer: &Transfer) -> Result<NodeId, Rejection> {
     let seed =
         transfer.volumes.first().and_then(|volume| state.live_volume(&volume.name, &transfer.from));
     let group =
@@ -87,7 +90,7 @@ fn is_elsewhere(state: &State, volume: &VolumeRef, node: &NodeName) -> bool {
 }
 
 /// Checks that the volumes which a transfer replaces have not appeared elsewhere.
-pub(super) fn check_destination(state: &State, transfer: &VolumeTransfer) -> Result<(), Rejection> {
+pub(super) fn check_destination(state: &State, transfer: &Transfer) -> Result<(), Rejection> {
     let mut filled = transfer.filled_volumes().iter();
     match filled.find(|volume| is_elsewhere(state, volume, &transfer.to)) {
         Some(volume) => Err(reject(format!("{} is no longer on {}", volume.id, transfer.to))),
@@ -95,7 +98,7 @@ pub(super) fn check_destination(state: &State, transfer: &VolumeTransfer) -> Res
     }
 }
 
-pub(super) fn check_obstacle(state: &State, transfer: &VolumeTransfer) -> Result<(), Rejection> {
+pub(super) fn check_obstacle(state: &State, transfer: &Transfer) -> Result<(), Rejection> {
     match state.find_stop_obstacle(transfer) {
         Some(obstacle) => Err(Rejection::conflict(obstacle)),
         None => Ok(()),
@@ -105,7 +108,7 @@ pub(super) fn check_obstacle(state: &State, transfer: &VolumeTransfer) -> Result
 /// Gives each running replica of a transfer a new generation, which the transfer holds.
 pub(super) fn stop_replicas(
     tx: &mut Transaction<'_>,
-    transfer: &VolumeTransfer,
+    transfer: &Transfer,
 ) -> Result<(), Rejection> {
     check_obstacle(tx.view(), transfer)?;
 
@@ -140,7 +143,7 @@ pub(super) fn stop_replicas(
 
 /// Returns the row that a volume gets on the target of a transfer. A directory of a host becomes a
 /// volume of the engine there.
-fn relocate(record: &VolumeRecord, transfer: &VolumeTransfer, node: NodeId) -> VolumeRecord {
+fn relocate(record: &VolumeRecord, transfer: &Transfer, node: NodeId) -> VolumeRecord {
     let name = &record.volume.name;
     let external = record.volume.external && !is_host_path(name);
     let installed = transfer.lineages.0.get(name);
@@ -158,19 +161,19 @@ fn relocate(record: &VolumeRecord, transfer: &VolumeTransfer, node: NodeId) -> V
 }
 
 /// Says whether the data that a transfer replaces in a volume stays at hand.
-pub(super) fn judge_former_data(
-    state: &State,
-    transfer: &VolumeTransfer,
-    name: &str,
-) -> FormerData {
+pub(super) fn judge_former_data(state: &State, transfer: &Transfer, name: &str) -> FormerData {
     let is_present = state.used_volume(name).is_some_and(VolumeRecord::has_data);
-    if is_present && !transfer.has_lost_source { FormerData::Kept } else { FormerData::OutOfReach }
+    if is_present && !transfer.operation.has_lost_source() {
+        FormerData::Kept
+    } else {
+        FormerData::OutOfReach
+    }
 }
 
 /// Puts volumes and replicas on the target.
 pub(super) fn move_group(
     tx: &mut Transaction<'_>,
-    transfer: &VolumeTransfer,
+    transfer: &Transfer,
     to: NodeId,
 ) -> Result<(), Rejection> {
     let replicas = tx.view().interrupted_replicas(transfer);
@@ -217,7 +220,7 @@ pub(super) fn move_group(
 }
 
 /// Lists the volumes in memory that are placed with those of a transfer on its source.
-fn list_in_memory(state: &State, transfer: &VolumeTransfer) -> Vec<VolumeRecord> {
+fn list_in_memory(state: &State, transfer: &Transfer) -> Vec<VolumeRecord> {
     let find = |volume: &VolumeRef| state.live_volume(&volume.name, &transfer.from);
     let Some(seed) = transfer.volumes.iter().find_map(find) else { return Vec::new() };
 
@@ -227,12 +230,7 @@ fn list_in_memory(state: &State, transfer: &VolumeTransfer) -> Vec<VolumeRecord>
 }
 
 /// Records a volume on the target. The source's volume is a spare until it has been set aside.
-fn move_volume(
-    tx: &mut Transaction<'_>,
-    transfer: &VolumeTransfer,
-    volume: &VolumeRef,
-    to: NodeId,
-) {
+fn move_volume(tx: &mut Transaction<'_>, transfer: &Transfer, volume: &VolumeRef, to: NodeId) {
     let Some(old) = tx.view().live_volume(&volume.name, &transfer.from) else { return };
     let old = VolumeRecord { key: tx.view().volume_key(old), ..old.clone() };
     let users: Vec<_> = tx.view().volume_users(&old).map(|(user, ..)| user.clone()).collect();
@@ -260,7 +258,7 @@ fn move_volume(
 /// Deletes the ended runs that mount the source's volumes. Their containers would keep these
 /// volumes in the engine, and a cluster that is restored from an older backup would start on them,
 /// although they are empty.
-fn forget_ended_runs(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) -> Result<(), Rejection> {
+fn forget_ended_runs(tx: &mut Transaction<'_>, transfer: &Transfer) -> Result<(), Rejection> {
     let state = tx.view().clone();
     for replica in state.replicas_on(find_node(&state, &transfer.from)?) {
         let id = &replica.id;
@@ -302,7 +300,7 @@ pub(in crate::command) fn remove_run(
 /// the data that each of them had.
 pub(super) fn record_filled(
     tx: &mut Transaction<'_>,
-    transfer: &VolumeTransfer,
+    transfer: &Transfer,
     volumes: &[VolumeRef],
     former: &[FormerData],
 ) -> Result<(), Rejection> {
@@ -370,10 +368,10 @@ fn describe_new_volume(state: &State, volume: &VolumeRef, node: NodeId) -> Volum
 
 /// Removes the row of an installed copy, and frees services from the hosts whose directories it has
 /// replaced.
-fn consume_copy(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
+fn consume_copy(tx: &mut Transaction<'_>, transfer: &Transfer) {
     // A restore may take only some of the volumes in an existing copy.
     let is_left = |own: &VolumeRef| transfer.volumes.iter().all(|volume| volume.name != own.name);
-    let has_rest = transfer.source_copy.as_ref() == Some(&transfer.copy)
+    let has_rest = matches!(transfer.operation, TransferOperation::Reinstate { .. })
         && tx.view().copy(&transfer.copy).is_some_and(|copy| copy.volumes.iter().any(is_left));
     if has_rest {
         tx.edit_copy(&transfer.copy, |copy| copy.volumes.retain(is_left));
@@ -401,7 +399,7 @@ fn consume_copy(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
 
 /// Replaces the source's rows with a copy. Volumes that JACO has not created stay in place as
 /// spares.
-pub(super) fn retire(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) -> Result<(), Rejection> {
+pub(super) fn retire(tx: &mut Transaction<'_>, transfer: &Transfer) -> Result<(), Rejection> {
     let node = find_node(tx.view(), &transfer.from)?;
     let has_lineages = tx.view().supports(Feature::DataLineage);
 
@@ -420,7 +418,7 @@ pub(super) fn retire(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) -> Res
 }
 
 /// Lists as spares the volumes that the target of a failed move may have installed.
-pub(super) fn record_leftovers(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
+pub(super) fn record_leftovers(tx: &mut Transaction<'_>, transfer: &Transfer) {
     let Ok(to) = find_node(tx.view(), &transfer.to) else { return };
     for VolumeRef { name, .. } in &transfer.volumes {
         if let Some(record) = tx.view().live_volume(name, &transfer.from)

@@ -4,11 +4,11 @@ use std::iter;
 
 use jaco_model::model::{
     CopyConsistency, CopyRole, DeletionCause, Feature, Lineage, NodeId, NodeName, TransferPhase,
-    VolumeCopy, VolumeRef, VolumeTransfer,
+    VolumeCopy, VolumeRef,
 };
 
 use super::VolumeRecord;
-use crate::state::State;
+use crate::state::{State, Transfer};
 
 /// The order to a node to delete a directory of its copies. Nothing else permits that.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,7 +36,7 @@ impl State {
     pub fn is_copy_in_use(&self, copy: &VolumeCopy) -> bool {
         self.transfers().any(|transfer| {
             !transfer.has_ended()
-                && (transfer.copy == copy.id || transfer.source_copy.as_ref() == Some(&copy.id))
+                && (transfer.copy == copy.id || transfer.source_copy() == Some(&copy.id))
         })
     }
 
@@ -51,10 +51,10 @@ impl State {
     }
 
     /// Returns the transfer that is reading a copy, which cannot be updated meanwhile.
-    pub fn find_copy_reader(&self, copy: &VolumeCopy) -> Option<&VolumeTransfer> {
+    pub fn find_copy_reader(&self, copy: &VolumeCopy) -> Option<&Transfer> {
         self.transfers().find(|transfer| match transfer.phase {
             TransferPhase::Archiving => transfer.copy == copy.id,
-            TransferPhase::Copying => transfer.source_copy.as_ref() == Some(&copy.id),
+            TransferPhase::Copying => transfer.source_copy() == Some(&copy.id),
             _ => false,
         })
     }

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use jaco_model::model::{
     CopyRole, ExpectedLoss, NodeName, OperatorAction, ProblemKind, ProblemSubject, RecoverySource,
-    Remedy, Timestamp, Timetable, TransferKind, VolumeCopy, VolumeRef,
+    Remedy, Timestamp, Timetable, VolumeCopy, VolumeRef,
 };
 
 use super::{Symptom, nodes::identify_outage, successors::check_successors};
 use crate::{
     scheduler::{backups::has_better_place, failover::find_failover_blocker},
-    state::{State, VolumeRecord},
+    state::{State, TransferOperation, VolumeRecord},
     summary::protection::{find_failover_obstacle, find_newest_copy, measure_lag},
 };
 
@@ -137,7 +137,9 @@ fn check_backup(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Sym
     let due = timetable.next_after(state.start_of_backup_period(status.attempted_at))?;
 
     let is_running = state.transfers().any(|transfer| {
-        transfer.kind.is_backup() && !transfer.has_ended() && transfer.volumes.contains(volume)
+        transfer.operation.writes_backup()
+            && !transfer.has_ended()
+            && transfer.volumes.contains(volume)
     });
     let grace = if is_running { BACKUP_RUN_GRACE } else { BACKUP_START_GRACE };
     if now.since(due) <= grace {
@@ -238,15 +240,17 @@ fn check_failovers(state: &State, now: Timestamp) -> Vec<Symptom> {
 
     // The transfer stays open until the lost node returns.
     for transfer in state.transfers() {
+        let TransferOperation::Failover(failover) = &transfer.operation else { continue };
+
         let awaits_node = transfer.has_succeeded() && !transfer.has_ended();
         let is_only_trace = transfer.has_succeeded()
-            && (transfer.has_vanished_source || state.has_left_spare(transfer))
+            && (failover.has_vanished_source || state.has_left_spare(transfer))
             && state.copy(&transfer.id).is_none()
             && transfer.volumes.iter().any(|volume| state.used_volume(&volume.name).is_some())
             && now.since(transfer.changed_at) < UNCOPIED_REPORT_TIME;
 
         let is_reported = awaits_node || is_only_trace;
-        if transfer.kind == TransferKind::Failover && is_reported && !transfer.is_disposal() {
+        if is_reported && !transfer.is_disposal() {
             let since = transfer.changed_at;
             let volumes = &transfer.volumes;
             found.extend(describe_failover(state, &transfer.id, volumes, &transfer.from, since));
@@ -270,7 +274,7 @@ fn describe_failover(
     since: Timestamp,
 ) -> Option<Symptom> {
     let main = state.choose_main_volume(volumes)?;
-    let failover = state.transfer(id).filter(|transfer| transfer.kind == TransferKind::Failover);
+    let failover = state.transfer(id).filter(|transfer| transfer.operation.is_failover());
     let loss = failover.and_then(|transfer| transfer.reason.clone());
     let mut cause =
         loss.unwrap_or_else(|| format!("its last writes are in the diverged copy {id}"));
@@ -279,7 +283,9 @@ fn describe_failover(
     }
 
     // A source that confirms the assumed loss removes it.
-    let is_correction = failover.is_some_and(|own| own.has_ended() && own.assumed_loss.is_some());
+    let is_correction = failover.is_some_and(|transfer| {
+        transfer.has_ended() && transfer.operation.assumed_loss().is_some()
+    });
 
     let subject = ProblemSubject::Failover(id.into());
     let title = if state.copy(id).is_some_and(|copy| copy.reason.is_some()) {

@@ -12,7 +12,6 @@ use jaco_client::{AuditQuery, ForgetVolumeOptions, MoveOptions, PromoteOptions, 
 use jaco_engine::testing::cluster::host_name;
 use jaco_model::model::{
     CopyRole, NodeName, NotificationChannel, NotificationKind, ProblemKind, QueuedMessage,
-    TransferKind,
 };
 use jaco_raft::clock::Clock as _;
 use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
@@ -45,7 +44,7 @@ impl Shop {
         self.settle().await;
 
         let state = self.site.state();
-        let failover = state.transfers().find(|own| own.kind == TransferKind::Failover).unwrap();
+        let failover = state.transfers().find(|own| own.operation.is_failover()).unwrap();
         let report = failover.reason.clone().unwrap();
         assert!(report.contains("up to 1m ") && report.contains("kept running"), "{report}");
 

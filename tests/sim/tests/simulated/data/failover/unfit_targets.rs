@@ -4,7 +4,7 @@ use std::fs;
 
 use jaco_client::{PromoteOptions, RestoreOptions, StatusQuery};
 use jaco_model::model::{
-    ClusterProblem, DiskFault, DiskFaultKind, NodeDisk, NodeName, TransferKind, TransferPhase,
+    ClusterProblem, DiskFault, DiskFaultKind, NodeDisk, NodeName, TransferPhase,
 };
 use jaco_runtime::{
     ContainerRuntime as _,
@@ -66,7 +66,7 @@ impl Shop {
         self.engine_of(target).delay(Op::CreateVolume, seconds(2));
         source.disconnect();
         self.wait_until("the installation", |state| {
-            let mut failovers = state.transfers().filter(|own| own.kind == TransferKind::Failover);
+            let mut failovers = state.transfers().filter(|own| own.operation.is_failover());
             failovers.any(|own| own.phase == TransferPhase::Installing)
         })
         .await;

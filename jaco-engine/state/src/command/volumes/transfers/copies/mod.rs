@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jaco_model::model::{
     AuditType, CopyRole, DeletionCause, Feature, Lineages, NodeId, NodeName, Span, Timestamp,
-    TransferKind, TransferPhase, VolumeCopy, VolumeRef, VolumeTransfer, WriterStatus,
+    TransferPhase, VolumeCopy, VolumeRef, WriterStatus,
 };
 
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
             trash::move_to_trash,
         },
     },
-    state::{State, Transaction, VolumeRecord, payload},
+    state::{State, Transaction, Transfer, TransferOperation, VolumeRecord, payload},
 };
 
 /// The time in which the download of an export must begin.
@@ -52,9 +52,9 @@ impl RemoveCopy {
     }
 
     pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
-        let uses_copy = |transfer: &&VolumeTransfer| {
+        let uses_copy = |transfer: &&Transfer| {
             transfer.is_undecided()
-                && (transfer.copy == self.id || transfer.source_copy.as_ref() == Some(&self.id))
+                && (transfer.copy == self.id || transfer.source_copy() == Some(&self.id))
         };
         if let Some(transfer) = tx.view().transfers().find(uses_copy) {
             return Err(super::refuse_busy(transfer));
@@ -115,9 +115,13 @@ impl RemoveCopy {
 }
 
 /// Chooses the copy that a transfer writes.
-pub(super) fn provide(tx: &mut Transaction<'_>, transfer: &mut VolumeTransfer) {
-    let updates_standing_copy =
-        matches!(transfer.kind, TransferKind::Move | TransferKind::Copy | TransferKind::Backup);
+pub(super) fn provide(tx: &mut Transaction<'_>, transfer: &mut Transfer) {
+    let updates_standing_copy = matches!(
+        transfer.operation,
+        TransferOperation::Move
+            | TransferOperation::StandingCopy { .. }
+            | TransferOperation::Backup(_)
+    );
     // A copy that is being read gets a successor instead of an update.
     let is_free = |copy: &VolumeCopy| {
         !tx.view().supports(Feature::IndependentCopies)
@@ -130,14 +134,17 @@ pub(super) fn provide(tx: &mut Transaction<'_>, transfer: &mut VolumeTransfer) {
         .min_by_key(|copy| copy.id != transfer.copy);
     if updates_standing_copy && let Some(standing) = standing {
         transfer.copy = standing.id.clone();
-        transfer.is_final =
-            transfer.kind == TransferKind::Copy && standing.standby.writers.is_stopped();
+        if let TransferOperation::StandingCopy { is_final } = &mut transfer.operation {
+            *is_final = standing.standby.writers.is_stopped();
+        }
         return;
     }
 
-    let stays = transfer.kind == TransferKind::Copy
-        || (transfer.kind == TransferKind::Backup
-            && tx.view().wants_standing_copy(&transfer.volumes));
+    let stays = match transfer.operation {
+        TransferOperation::StandingCopy { .. } => true,
+        TransferOperation::Backup(_) => tx.view().wants_standing_copy(&transfer.volumes),
+        _ => false,
+    };
     let role = if stays { CopyRole::Standing } else { CopyRole::Temporary };
     let mut copy = VolumeCopy::new(&transfer.copy, role, &transfer.to, &transfer.volumes);
     copy.lineages = list_read_lineages(tx.view(), transfer);
@@ -145,8 +152,8 @@ pub(super) fn provide(tx: &mut Transaction<'_>, transfer: &mut VolumeTransfer) {
 }
 
 /// Returns the lineages of the volumes that a transfer reads on its source.
-fn list_read_lineages(state: &State, transfer: &VolumeTransfer) -> Lineages {
-    let source_copy = transfer.source_copy.as_ref().and_then(|id| state.copy(id));
+fn list_read_lineages(state: &State, transfer: &Transfer) -> Lineages {
+    let source_copy = transfer.source_copy().and_then(|id| state.copy(id));
 
     let mut lineages = Lineages::default();
     for VolumeRef { name, .. } in &transfer.volumes {
@@ -172,7 +179,7 @@ pub(super) fn date_copy(now: Timestamp, age: Span, not_before: Option<Timestamp>
 }
 
 /// Records a verified copy. A standing copy supersedes the others of its volumes.
-pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, taken_at: Timestamp) {
+pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &Transfer, taken_at: Timestamp) {
     let Some(mut own) = tx.view().copy(&transfer.copy).cloned() else { return };
     let now = tx.at();
 
@@ -181,12 +188,12 @@ pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, take
     own.error = None;
     own.reason = None;
     if let WriterStatus::Stopped { is_copied, .. } = &mut own.standby.writers {
-        *is_copied |= transfer.is_final;
+        *is_copied |= transfer.operation.is_final_update();
     }
     own.fails_over = tx.view().failover_policy(&own).is_some();
     own.taken_at = Some(taken_at);
     let lifetime = if own.volumes.len() > 1 { GROUP_EXPORT_LIFETIME } else { EXPORT_LIFETIME };
-    own.expires_at = (transfer.kind == TransferKind::Export).then(|| now.after(lifetime));
+    own.expires_at = (transfer.operation == TransferOperation::Export).then(|| now.after(lifetime));
 
     let superseded = tx.select_copies(|other| {
         let overlaps = transfer.volumes.iter().any(|v| other.find_volume(&v.name).is_some());
@@ -228,11 +235,11 @@ fn supersede(tx: &mut Transaction<'_>, mut older: VolumeCopy, newer: &VolumeCopy
 }
 
 /// Removes the copy of a failed transfer. A standing copy stays, unless a move may have installed it.
-pub(super) fn abandon(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
+pub(super) fn abandon(tx: &mut Transaction<'_>, transfer: &Transfer) {
     let Some(role) = tx.view().copy(&transfer.copy).map(|copy| copy.role) else { return };
 
     // The row of the transfer is removed, so the copy keeps its result.
-    if transfer.kind == TransferKind::Copy {
+    if transfer.operation.is_standing_copy() {
         let now = tx.at();
         tx.edit_copy(&transfer.copy, |copy| {
             copy.attempted_at = now;
@@ -250,8 +257,9 @@ pub(super) fn abandon(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
 
 /// Returns the role of the copy that gets the data which a transfer replaces.
 #[must_use]
-pub fn role_of_replaced(transfer: &VolumeTransfer) -> CopyRole {
-    let may_have_last_writes = transfer.kind == TransferKind::Failover || transfer.has_lost_source;
+pub fn role_of_replaced(transfer: &Transfer) -> CopyRole {
+    let may_have_last_writes =
+        transfer.operation.is_failover() || transfer.operation.has_lost_source();
     if may_have_last_writes && !transfer.is_disposal() {
         CopyRole::Diverged
     } else {
@@ -262,7 +270,7 @@ pub fn role_of_replaced(transfer: &VolumeTransfer) -> CopyRole {
 /// Records the data that a transfer has replaced on a node. `replaced` has the former rows.
 pub(super) fn keep_previous(
     tx: &mut Transaction<'_>,
-    transfer: &VolumeTransfer,
+    transfer: &Transfer,
     node: &NodeName,
     replaced: &[(VolumeRef, VolumeRecord)],
 ) {
@@ -282,7 +290,7 @@ pub(super) fn keep_previous(
 
     if copy.role == CopyRole::Diverged {
         // It has writes that exist nowhere else, so it never expires.
-        if transfer.kind == TransferKind::Restore {
+        if transfer.operation.is_restore() {
             copy.reason = Some(format!("{node} was down during a restore"));
         }
     } else if transfer.is_disposal() {

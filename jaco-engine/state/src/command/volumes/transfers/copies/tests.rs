@@ -3,9 +3,12 @@ use std::sync::Arc;
 use jaco_model::model::CopyRole::{Previous, Standing, Temporary};
 
 use super::*;
-use crate::testing::{
-    rows::{NOW, SOURCE, VolumeRows, volume},
-    world::name,
+use crate::{
+    state::{BackupOperation, CloneDestination, FailoverOperation, RestoreOperation},
+    testing::{
+        rows::{NOW, SOURCE, VolumeRows, volume},
+        world::name,
+    },
 };
 
 #[test]
@@ -52,10 +55,11 @@ fn a_copy_cannot_be_removed_while_a_transfer_reads_or_writes_it() {
     ] {
         let mut rows = VolumeRows::new();
         rows.put_copy(id, Previous, &["data"], Some(NOW));
-        rows.put_transfer(TransferKind::Clone, "written", |transfer| {
-            transfer.source_copy = Some("read".to_owned());
-            transfer.phase = phase;
-        });
+        let clone = TransferOperation::Clone {
+            source_copy: Some("read".to_owned()),
+            destination: CloneDestination::Volume(volume("clone")),
+        };
+        rows.put_transfer(clone, "written", |transfer| transfer.phase = phase);
 
         let removal = RemoveCopy::new(id.to_owned(), DeletionCause::Requested);
         assert_eq!(rows.change(|tx| removal.apply(tx)).is_err(), is_refused, "{id} {phase}");
@@ -76,8 +80,9 @@ fn a_superseded_copy_is_deleted_only_if_nothing_in_it_is_needed() {
         rows.put_copy("older", Standing, keys, None);
         rows.edit_copy("older", |copy| copy.taken_at = is_complete.then_some(NOW));
         if is_read {
-            rows.put_transfer(TransferKind::Backup, "older", |t| {
-                t.phase = TransferPhase::Archiving
+            let backup = TransferOperation::Backup(BackupOperation::default());
+            rows.put_transfer(backup, "older", |transfer| {
+                transfer.phase = TransferPhase::Archiving
             });
         }
 
@@ -89,15 +94,16 @@ fn a_superseded_copy_is_deleted_only_if_nothing_in_it_is_needed() {
 
 #[test]
 fn a_failed_transfer_deletes_only_a_temporary_copy() {
-    for (kind, role, phase, expected) in [
-        (TransferKind::Move, Temporary, TransferPhase::Copying, "deleted"),
-        (TransferKind::Move, Standing, TransferPhase::Copying, "standing"),
-        (TransferKind::Move, Standing, TransferPhase::Installing, "forgotten"),
-        (TransferKind::Copy, Standing, TransferPhase::Copying, "standing"),
+    let update = TransferOperation::StandingCopy { is_final: false };
+    for (operation, role, phase, expected) in [
+        (TransferOperation::Move, Temporary, TransferPhase::Copying, "deleted"),
+        (TransferOperation::Move, Standing, TransferPhase::Copying, "standing"),
+        (TransferOperation::Move, Standing, TransferPhase::Installing, "forgotten"),
+        (update, Standing, TransferPhase::Copying, "standing"),
     ] {
         let mut rows = VolumeRows::new();
         rows.put_copy("own", role, &["data"], None);
-        let transfer = rows.put_transfer(kind, "own", |transfer| {
+        let transfer = rows.put_transfer(operation, "own", |transfer| {
             transfer.phase = phase;
             transfer.reason = Some("broken".to_owned());
         });
@@ -105,19 +111,22 @@ fn a_failed_transfer_deletes_only_a_temporary_copy() {
         rows.change(|tx| abandon(tx, &transfer));
         assert_eq!(rows.describe_copy("own"), expected, "{role} {phase}");
         let has_error = rows.state.copies().any(|copy| copy.error.is_some());
-        assert_eq!(has_error, kind == TransferKind::Copy);
+        assert_eq!(has_error, transfer.operation.is_standing_copy());
     }
 }
 
 #[test]
 fn replaced_data_never_expires_if_it_may_have_the_last_writes() {
-    for (kind, has_lost_source, expected, reason) in [
-        (TransferKind::Restore, false, "previous for 7 days", None),
-        (TransferKind::Restore, true, "diverged", Some("a was down during a restore")),
-        (TransferKind::Failover, false, "diverged", None),
+    let restore = |has_lost_source| {
+        TransferOperation::Restore(RestoreOperation { has_lost_source, ..Default::default() })
+    };
+    for (operation, expected, reason) in [
+        (restore(false), "previous for 7 days", None),
+        (restore(true), "diverged", Some("a was down during a restore")),
+        (TransferOperation::Failover(FailoverOperation::default()), "diverged", None),
     ] {
         let mut rows = VolumeRows::new();
-        let transfer = rows.put_transfer(kind, "new", |own| own.has_lost_source = has_lost_source);
+        let transfer = rows.put_transfer(operation, "new", |_| {});
         let record = VolumeRecord::new(&volume("data").name, SOURCE, &name("shop"), false);
 
         rows.change(|tx| keep_previous(tx, &transfer, &name("a"), &[(volume("data"), record)]));

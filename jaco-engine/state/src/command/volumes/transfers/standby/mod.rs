@@ -2,7 +2,7 @@
 
 use jaco_model::{
     convert::{InvalidMessage, parse},
-    model::{NodeName, Span, StopCause, TransferKind, VolumeCopy, WriterStatus},
+    model::{NodeName, Span, StopCause, VolumeCopy, WriterStatus},
     pb::{
         self,
         report_standby::{Empty, FenceDelay, Report},
@@ -86,8 +86,8 @@ impl ReportStandby {
 /// Ends the update that relies on stopped writers. They need not wait for it, and it has not failed.
 fn abandon_final_update(tx: &mut Transaction<'_>, copy: &VolumeCopy) {
     let state = tx.view().clone();
-    for transfer in state.transfers().filter(|transfer| transfer.kind == TransferKind::Copy) {
-        if transfer.is_final && transfer.copy == copy.id {
+    for transfer in state.transfers() {
+        if transfer.operation.is_final_update() && transfer.copy == copy.id {
             tx.remove_transfer(&transfer.id);
         }
     }

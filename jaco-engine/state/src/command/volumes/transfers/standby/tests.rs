@@ -1,9 +1,12 @@
-use jaco_model::model::{TransferKind, TransferPhase};
+use jaco_model::model::TransferPhase;
 
 use super::{super::forget_node, *};
-use crate::testing::{
-    rows::{NOW, SOON, VolumeRows},
-    world::name,
+use crate::{
+    state::{FailoverOperation, TransferOperation},
+    testing::{
+        rows::{NOW, SOON, VolumeRows},
+        world::name,
+    },
 };
 
 /// Returns whether the report of a node is accepted.
@@ -37,7 +40,7 @@ fn released_writers_end_only_the_final_update_of_their_own_copy() {
         [("standing", true, true), ("standing", false, false), ("other", true, false)]
     {
         let mut rows = VolumeRows::with_failover();
-        let update = rows.put_transfer(TransferKind::Copy, copy, |own| own.is_final = is_final);
+        let update = rows.put_transfer(TransferOperation::StandingCopy { is_final }, copy, |_| {});
         assert!(report(&mut rows, "a", StandbyReport::Released));
         assert_eq!(rows.state.transfer(&update.id).is_none(), is_ended, "{copy} {is_final}");
     }
@@ -48,14 +51,13 @@ fn the_removal_of_its_source_does_not_correct_the_loss_of_a_failover() {
     // In the first phase, the failover goes on without its source.
     for phase in [TransferPhase::Installing, TransferPhase::Retiring] {
         let mut rows = VolumeRows::with_failover();
-        let failover = rows.put_transfer(TransferKind::Failover, "standing", |transfer| {
-            transfer.phase = phase;
-            transfer.assumed_loss = Some(NOW..SOON);
-        });
+        let assumed = FailoverOperation { assumed_loss: Some(NOW..SOON), ..Default::default() };
+        let operation = TransferOperation::Failover(assumed);
+        let failover = rows.put_transfer(operation, "standing", |transfer| transfer.phase = phase);
 
         rows.change(|tx| forget_node(tx, &failover.from));
 
-        let assumed = &rows.state.transfer(&failover.id).unwrap().assumed_loss;
-        assert_eq!(*assumed, None, "a failover that ends with it counts as corrected");
+        let assumed = rows.state.transfer(&failover.id).unwrap().operation.assumed_loss();
+        assert_eq!(assumed, None, "a failover that ends with it counts as corrected");
     }
 }
