@@ -28,7 +28,8 @@ enum PhaseOutcome {
 fn judge_change(before: &Transfer, after: &Transfer) -> PhaseOutcome {
     if after.phase == TransferPhase::Failed {
         PhaseOutcome::Failed
-    } else if before.has_succeeded() && before.reason != after.reason {
+    } else if before.has_succeeded() && after.operation.assumed_loss().is_some() {
+        // A source that confirms the assumed loss removes it.
         PhaseOutcome::LostMore
     } else if before.has_succeeded() || !after.has_succeeded() {
         PhaseOutcome::Advanced
@@ -189,7 +190,8 @@ impl RetryLog {
 
 #[cfg(test)]
 mod tests {
-    use jaco_model::model::{TransferKind::*, TransferPhase::*};
+    use jaco_model::model::{Timestamp, TransferKind::*, TransferPhase::*};
+    use jaco_state::state::{FailoverOperation, TransferOperation};
 
     use super::*;
     use crate::node::transfers::test_rows::row;
@@ -219,12 +221,13 @@ mod tests {
 
     #[test]
     fn a_corrected_loss_is_news() {
+        let assumed_loss = Some(Timestamp(1)..Timestamp(9));
+        let failover = FailoverOperation { assumed_loss, ..Default::default() };
         let mut before = row(Failover);
+        before.operation = TransferOperation::Failover(failover);
         before.phase = Retiring;
-        before.reason = Some("up to 9s of writes".to_owned());
-        let mut after = row(Failover);
+        let mut after = before.clone();
         after.phase = Done;
-        after.reason = Some("up to 40s of writes".to_owned());
 
         assert_eq!(judge_change(&before, &after), PhaseOutcome::LostMore);
     }

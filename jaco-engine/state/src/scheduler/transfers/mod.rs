@@ -22,17 +22,24 @@ const NODE_OUTAGE_GRACE: Duration = Duration::from_mins(10);
 /// The longest delay after a standing copy or a backup has failed.
 pub(super) const MAX_RETRY_DELAY: Duration = Duration::from_mins(15);
 
-/// Returns the reason why a group cannot move to a node.
-pub fn refuse_target(state: &State, group: &DataGroup<'_>, node: &Node) -> Option<String> {
+/// Returns the reason why a node takes no volumes at all.
+pub(crate) fn refuse_node(state: &State, node: &Node) -> Option<String> {
     if state.is_witness(node.id) {
         return Some(format!("{} is a witness, which stores no volumes", node.name));
     }
     if node.status != NodeStatus::Ready {
         return Some(format!("{} is {}", node.name, node.status));
     }
-    if let Some(reason) = &node.reason {
-        let cause = node.disk_fault().map_or_else(|| reason.clone(), |fault| fault.to_string());
-        return Some(format!("{}: {cause}", node.name));
+
+    let reason = node.reason.as_ref()?;
+    let cause = node.disk_fault().map_or_else(|| reason.clone(), |fault| fault.to_string());
+    Some(format!("{}: {cause}", node.name))
+}
+
+/// Returns the reason why a group cannot move to a node.
+pub fn refuse_target(state: &State, group: &DataGroup<'_>, node: &Node) -> Option<String> {
+    if let Some(reason) = refuse_node(state, node) {
+        return Some(reason);
     }
 
     // Sidecars are placed with their main services.

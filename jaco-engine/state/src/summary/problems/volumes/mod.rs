@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    CopyRole, ExpectedLoss, NodeName, OperatorAction, ProblemKind, ProblemSubject, RecoverySource,
-    Remedy, Timestamp, Timetable, VolumeCopy, VolumeRef,
+    CopyRole, ExpectedLoss, FailoverPolicy, NodeName, OperatorAction, ProblemKind, ProblemSubject,
+    RecoverySource, Remedy, Timestamp, Timetable, VolumeCopy, VolumeRef,
 };
 
 use super::{Symptom, nodes::identify_outage, successors::check_successors};
 use crate::{
-    scheduler::{backups::has_better_place, failover::find_failover_blocker},
+    scheduler::{
+        backups::has_better_place, failover::find_failover_blocker, transfers::refuse_node,
+    },
     state::{State, TransferOperation, VolumeRecord},
     summary::protection::{find_failover_obstacle, find_newest_copy, measure_lag},
 };
@@ -29,8 +31,32 @@ const UNCOPIED_REPORT_TIME: Duration = Duration::from_hours(24);
 const NO_OTHER_NODE: &str =
     "no other node is ready and meets the placement constraints of its services";
 
+/// A cause that the problems of several volumes can have in common.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum SharedCause<'a> {
+    /// The cluster is too small for a failover.
+    TooFewNodes,
+    /// Only the volume's own node can store its backups or its copy.
+    NoOtherNode,
+    /// This node has the standing copy, but takes no volumes.
+    UnfitNode(&'a NodeName),
+    /// This standing copy is overdue, or cannot be promoted.
+    Copy(&'a str),
+    /// The backup of this instant has no successor.
+    OverdueBackup(Timestamp),
+    /// A node has reported this. One full or unreachable target fails the backups of all volumes
+    /// with the same report, and the state records nothing else about a failure.
+    Report(&'a str),
+}
+
+/// The symptom of one volume.
+struct VolumeSymptom<'a> {
+    symptom: Symptom,
+    cause: SharedCause<'a>,
+}
+
 pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
-    let mut found: Vec<Symptom> = Vec::new();
+    let mut found: Vec<VolumeSymptom<'_>> = Vec::new();
 
     // The first volume with a cause stands for the others.
     let records = state.volume_records().filter(|record| !record.spare);
@@ -49,7 +75,7 @@ pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
             .or_else(|| check_copy(&volume, copy?))
             .or_else(|| check_place(state, record, now))
             .or_else(|| check_place_of_copy(state, &volume, record));
-        let Some(symptom) = symptom else { continue };
+        let Some(VolumeSymptom { symptom, cause }) = symptom else { continue };
 
         // The protection of a volume that no service uses is not urgent.
         if state.dependants_of_volume(record).next().is_none() {
@@ -61,13 +87,12 @@ pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
         let copy_node = copy.and_then(|copy| state.node_named(&copy.node));
         let outage = own_node.into_iter().chain(copy_node).find_map(|node| identify_outage(node));
 
-        // One full or unreachable target fails the backups of all volumes with the same error.
-        let same_cause = found.iter().find(|other| other.problem.cause == symptom.problem.cause);
-
-        let origin = outage.or(same_cause.map(Symptom::root));
-        found.push(symptom.with_origin(origin));
+        let same_cause = found.iter().find(|other| other.cause == cause);
+        let origin = outage.or(same_cause.map(|other| other.symptom.root()));
+        found.push(VolumeSymptom { symptom: symptom.with_origin(origin), cause });
     }
 
+    let mut found: Vec<_> = found.into_iter().map(|volume| volume.symptom).collect();
     found.extend(check_failovers(state, now));
     found.extend(check_successors(state, now));
     found
@@ -75,7 +100,7 @@ pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
 
 fn list_standing_copies<'a>(
     state: &'a State,
-    volume: &'a VolumeRef,
+    volume: &VolumeRef,
 ) -> impl Iterator<Item = &'a VolumeCopy> {
     state
         .copies()
@@ -101,18 +126,45 @@ fn describe_volume(volume: &VolumeRef, title: String, since: Timestamp) -> Sympt
 }
 
 /// Reports why the services of a volume that is out of reach do not fail over.
-fn check_blocked_failover(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Symptom> {
-    let blocker = find_failover_blocker(state, find_newest_copy(state, volume)?, now)?;
-    Some(describe_failover_obstacle(volume, &blocker, now))
+fn check_blocked_failover<'a>(
+    state: &'a State,
+    volume: &VolumeRef,
+    now: Timestamp,
+) -> Option<VolumeSymptom<'a>> {
+    let copy = find_newest_copy(state, volume)?;
+    let blocker = find_failover_blocker(state, copy, now)?;
+    Some(describe_failover_obstacle(state, volume, copy, blocker, now))
 }
 
 /// The state does not say when an obstacle has appeared, so that is left to the problem's record.
-fn describe_failover_obstacle(volume: &VolumeRef, obstacle: &str, now: Timestamp) -> Symptom {
+fn describe_failover_obstacle<'a>(
+    state: &State,
+    volume: &VolumeRef,
+    copy: &'a VolumeCopy,
+    obstacle: String,
+    now: Timestamp,
+) -> VolumeSymptom<'a> {
+    // An obstacle of the cluster or the node comes first, because it stands for other volumes too.
+    let unfit = state.node_named(&copy.node).and_then(|node| refuse_node(state, node));
+    let (obstacle, cause) = match unfit {
+        _ if state.nodes().count() < FailoverPolicy::MIN_NODES => {
+            (obstacle, SharedCause::TooFewNodes)
+        }
+        Some(refusal) => (refusal, SharedCause::UnfitNode(&copy.node)),
+        None => (obstacle, SharedCause::Copy(&copy.id)),
+    };
+
     let title = format!("{} cannot fail over", volume.id);
-    describe_volume(volume, title, now).with_advice(obstacle, OperatorAction::ListCopies)
+    let symptom =
+        describe_volume(volume, title, now).with_advice(obstacle, OperatorAction::ListCopies);
+    VolumeSymptom { symptom, cause }
 }
 
-fn check_backup(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Symptom> {
+fn check_backup<'a>(
+    state: &'a State,
+    volume: &VolumeRef,
+    now: Timestamp,
+) -> Option<VolumeSymptom<'a>> {
     let status = state.backup_status(&volume.name)?;
     let policy = state.backup_policy(volume);
     if policy.is_off {
@@ -126,10 +178,12 @@ fn check_backup(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Sym
     };
 
     if let Some(error) = &status.error {
-        return Some(describe("has failed", status.attempted_at, error));
+        let symptom = describe("has failed", status.attempted_at, error);
+        return Some(VolumeSymptom { symptom, cause: SharedCause::Report(error) });
     }
     if let Some(warning) = &status.warning {
-        return Some(describe("needs attention", status.attempted_at, warning));
+        let symptom = describe("needs attention", status.attempted_at, warning);
+        return Some(VolumeSymptom { symptom, cause: SharedCause::Report(warning) });
     }
 
     let last = status.taken_at?;
@@ -146,11 +200,16 @@ fn check_backup(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Sym
         return None;
     }
 
-    Some(describe("is overdue", due, &format!("the last one is from {last}")))
+    let symptom = describe("is overdue", due, &format!("the last one is from {last}"));
+    Some(VolumeSymptom { symptom, cause: SharedCause::OverdueBackup(last) })
 }
 
 /// Reports scheduled backups that stay on the disk of their volume, although there are other nodes.
-fn check_place(state: &State, record: &VolumeRecord, now: Timestamp) -> Option<Symptom> {
+fn check_place<'a>(
+    state: &'a State,
+    record: &VolumeRecord,
+    now: Timestamp,
+) -> Option<VolumeSymptom<'a>> {
     let status = state.backup_status(&record.volume.name)?;
     let own = state.node(record.volume.node)?;
     if status.find_storing_node() != Some(&own.name) || state.servers().count() == 1 {
@@ -168,15 +227,15 @@ fn check_place(state: &State, record: &VolumeRecord, now: Timestamp) -> Option<S
 
     let title = format!("{} has both {} and its only backups", own.name, volume.id);
     let symptom = describe_volume(volume, title, status.attempted_at);
-    Some(symptom.with_advice(NO_OTHER_NODE, OperatorAction::ShowProtection))
+    Some(blame_placement(symptom))
 }
 
 /// Reports a standing copy that stays on the disk of its volume, although there are other nodes.
-fn check_place_of_copy(
-    state: &State,
+fn check_place_of_copy<'a>(
+    state: &'a State,
     volume: &VolumeRef,
     record: &VolumeRecord,
-) -> Option<Symptom> {
+) -> Option<VolumeSymptom<'a>> {
     let own = state.node_name(record.volume.node);
     let mut points = state.list_recovery_points(record);
     points.retain(|point| point.source == RecoverySource::Copy);
@@ -190,11 +249,16 @@ fn check_place_of_copy(
 
     let title = format!("{own} has both {} and its standing copy", volume.id);
     let symptom = describe_volume(volume, title, points.first()?.taken_at);
-    Some(symptom.with_advice(NO_OTHER_NODE, OperatorAction::ShowProtection))
+    Some(blame_placement(symptom))
 }
 
-fn check_copy(volume: &VolumeRef, copy: &VolumeCopy) -> Option<Symptom> {
-    let (verdict, cause, grace) = match (&copy.error, &copy.reason) {
+fn blame_placement(symptom: Symptom) -> VolumeSymptom<'static> {
+    let symptom = symptom.with_advice(NO_OTHER_NODE, OperatorAction::ShowProtection);
+    VolumeSymptom { symptom, cause: SharedCause::NoOtherNode }
+}
+
+fn check_copy<'a>(volume: &VolumeRef, copy: &'a VolumeCopy) -> Option<VolumeSymptom<'a>> {
+    let (verdict, report, grace) = match (&copy.error, &copy.reason) {
         (_, Some(loss)) if copy.taken_at.is_none() => ("has vanished", loss, Duration::ZERO),
         (Some(error), _) => ("has failed", error, COPY_RETRY_GRACE),
         _ => return None,
@@ -202,27 +266,34 @@ fn check_copy(volume: &VolumeRef, copy: &VolumeCopy) -> Option<Symptom> {
     let title = format!("The copy of {} {verdict}", volume.id);
 
     let symptom = describe_volume(volume, title, copy.attempted_at).with_grace(grace);
-    Some(symptom.with_advice(cause, OperatorAction::ListCopies))
+    let symptom = symptom.with_advice(report, OperatorAction::ListCopies);
+    Some(VolumeSymptom { symptom, cause: SharedCause::Report(report) })
 }
 
 /// Reports a standing copy that protects less than its owner has asked for. If the update of the
 /// `standing` copy has failed, that is the cause.
-fn check_standby(
-    state: &State,
+fn check_standby<'a>(
+    state: &'a State,
     volume: &VolumeRef,
-    standing: Option<&VolumeCopy>,
+    standing: Option<&'a VolumeCopy>,
     now: Timestamp,
-) -> Option<Symptom> {
-    let symptom = check_lag(state, volume, now)?;
-    let failure = standing.and_then(|copy| check_copy(volume, copy));
-    Some(failure.map_or(symptom, |failure| failure.with_grace(Duration::ZERO)))
+) -> Option<VolumeSymptom<'a>> {
+    let lag = check_lag(state, volume, now)?;
+    let Some(failure) = standing.and_then(|copy| check_copy(volume, copy)) else {
+        return Some(lag);
+    };
+    Some(VolumeSymptom { symptom: failure.symptom.with_grace(Duration::ZERO), ..failure })
 }
 
-fn check_lag(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Symptom> {
+fn check_lag<'a>(
+    state: &'a State,
+    volume: &VolumeRef,
+    now: Timestamp,
+) -> Option<VolumeSymptom<'a>> {
     let copy = find_newest_copy(state, volume)?;
     let taken_at = copy.taken_at?;
     if let Some(obstacle) = find_failover_obstacle(state, volume, Some(copy), now) {
-        return Some(describe_failover_obstacle(volume, &obstacle, now));
+        return Some(describe_failover_obstacle(state, volume, copy, obstacle, now));
     }
 
     let interval = state.own_policy(&volume.deployment, &volume.name).interval?.to_std();
@@ -231,7 +302,8 @@ fn check_lag(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Sympto
     }
     let title = format!("The copy of {} is overdue", volume.id);
     let symptom = describe_volume(volume, title, taken_at.after(interval));
-    Some(symptom.with_advice(format!("it is from {taken_at}"), OperatorAction::ListCopies))
+    let symptom = symptom.with_advice(format!("it is from {taken_at}"), OperatorAction::ListCopies);
+    Some(VolumeSymptom { symptom, cause: SharedCause::Copy(&copy.id) })
 }
 
 /// Reports each failover until an operator has removed its diverged copy, or for a day if it has none.

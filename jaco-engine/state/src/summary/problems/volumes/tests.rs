@@ -2,7 +2,7 @@ use jaco_model::model::NodeId;
 
 use super::*;
 use crate::testing::{
-    rows::{NOW, VolumeRows},
+    rows::{NOW, VolumeRows, volume},
     world::{World, name, stateful},
 };
 
@@ -52,4 +52,24 @@ fn a_spare_that_has_succeeded_the_data_of_a_restored_cluster_is_reported() {
     rows.mark_restored();
 
     assert_eq!(list_titles(&rows), ["b has writes that shop/data lacks"]);
+}
+
+#[test]
+fn copies_whose_nodes_have_reported_the_same_failure_are_one_problem() {
+    let mut world = World::new(&["a", "b"]);
+    let services = ["data", "logs", "wal"].map(|key| (key, stateful(1, &volume(key).name), "v1"));
+    world.deploy("shop", &services);
+    world.settle(&[]);
+
+    let mut rows = VolumeRows::from_world(&world);
+    for (key, error) in
+        [("data", "b is full"), ("logs", "its hook has failed"), ("wal", "b is full")]
+    {
+        rows.put_copy(key, CopyRole::Standing, &[key], None);
+        rows.edit_copy(key, |copy| copy.error = Some(error.to_owned()));
+    }
+
+    let symptoms = check_volumes(&rows.state, NOW);
+    let effects = symptoms.iter().filter(|symptom| symptom.origin.is_some());
+    assert_eq!((symptoms.len(), effects.count()), (3, 1));
 }
