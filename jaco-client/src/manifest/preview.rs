@@ -6,7 +6,8 @@ use jaco_manifest::list_preview_variables;
 use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
-        DeploymentName, PreviewSpec, VolumeKind, VolumeState, VolumeTransfer, key_of_directory,
+        DeploymentName, PreviewSpec, VolumeId, VolumeKind, VolumeState, VolumeTransfer,
+        key_of_directory,
     },
     pb::{self, deployment_modes_client::DeploymentModesClient},
 };
@@ -19,9 +20,9 @@ use crate::{Client, CloneOptions, Error, call::request_id, retry::Idempotent};
 #[non_exhaustive]
 pub struct ClonedVolumes {
     /// The ids of the volumes that were cloned. Those to which one container writes are of one instant.
-    pub cloned: Vec<String>,
+    pub cloned: Vec<VolumeId>,
     /// The ids of the others: anonymous and network volumes, single files, tmpfs volumes, and volumes that the preview does not mount.
-    pub skipped: Vec<String>,
+    pub skipped: Vec<VolumeId>,
 }
 
 impl Manifest {
@@ -110,7 +111,7 @@ impl Client {
                 continue;
             }
 
-            let key = volume.id.split_once('/').unwrap_or_default().1;
+            let key = volume.id.key();
             let is_mounted = match volume.kind {
                 VolumeKind::Named => manifest.volumes.contains(key),
                 VolumeKind::Directory | VolumeKind::HostPath => {
@@ -128,7 +129,7 @@ impl Client {
             let options =
                 CloneOptions::new().with_source_node(node.clone()).with_target_node(node.clone());
             let destination = self.volume(format!("{}/{key}", spec.deployment));
-            let transfer = match destination.start_clone_from(volume.volume_id(), &options).await {
+            let transfer = match destination.start_clone_from(volume.id.clone(), &options).await {
                 Err(error) if error.subcode() == Some(ErrorSubcode::VolumeNotCopyable) => {
                     result.skipped.push(volume.id);
                     continue;

@@ -64,7 +64,7 @@ impl VolumeExport {
                 let done = transfer.wait().await?;
                 pb::DownloadVolumeRequest {
                     volume: VolumeRef::join(&done.volumes),
-                    copy: done.copy,
+                    copy: done.copy.into(),
                 }
             }
         };

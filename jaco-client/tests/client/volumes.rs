@@ -66,7 +66,7 @@ async fn a_clone_and_a_restore_replace_the_volume_of_the_handle() {
     ] {
         let done = started.unwrap().wait().await.unwrap();
         assert_eq!(done.volumes[0].id, "shop/data");
-        assert_eq!(done.destination.unwrap().volume_id(), *staging.id());
+        assert_eq!(done.destination.unwrap().id.clone(), *staging.id());
     }
 }
 

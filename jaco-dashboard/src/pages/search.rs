@@ -75,7 +75,7 @@ async fn list_entries(visit: &Visit) -> Result<Vec<SearchEntry>, Error> {
         add("node", "nodes", row.node.name.to_string(), row.node.facts.api_addr.ip().to_string());
     }
     for volume in volumes {
-        add("volume", "explain", volume.id, format!("on {}", volume.summary.node));
+        add("volume", "explain", volume.id.into(), format!("on {}", volume.summary.node));
     }
     for replica in status.replicas() {
         add(

@@ -85,7 +85,8 @@ pub fn nodes() -> ArgValueCompleter {
 pub fn volumes() -> ArgValueCompleter {
     ArgValueCompleter::new(|typed: &OsStr| {
         let volumes = query_cluster(async |client| client.volume_details(false).await);
-        let ids: BTreeSet<_> = volumes.into_iter().flatten().map(|volume| volume.id).collect();
+        let ids: BTreeSet<_> =
+            volumes.into_iter().flatten().map(|volume| String::from(volume.id)).collect();
         matching(typed, ids.into_iter().filter(|id| !id.contains(char::is_control)))
     })
 }

@@ -213,7 +213,7 @@ mod tests {
                 external: false,
                 removing: false,
             });
-            volume.id = "shop/./data".to_owned();
+            volume.id = "shop/./data".into();
 
             assert_eq!(name_own_volume(name, &[volume]), expected);
         }

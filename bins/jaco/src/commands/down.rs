@@ -137,7 +137,7 @@ fn refuse_undeclared(
 
 /// Returns whether a compose file in long form has a volume, or a service that could have made it.
 fn is_declared(compose: &Value, volume: &VolumeDetails) -> bool {
-    let key = volume.id.split_once('/').map_or("", |(_deployment, key)| key);
+    let key = volume.id.key();
     match volume.kind {
         VolumeKind::Named | VolumeKind::Network => compose["volumes"].get(key).is_some(),
         // Images declare anonymous volumes too, and a path has many spellings.

@@ -136,7 +136,7 @@ async fn list_unknown_volumes(client: &Client) -> Result<Vec<String>, jaco_clien
             ids.push(volume.id.clone());
         }
     }
-    Ok(ids)
+    Ok(ids.into_iter().map(String::from).collect())
 }
 
 /// Describes the newest backup of a volume in a few words.

@@ -27,7 +27,7 @@ pub(crate) fn build_table(copies: &[VolumeCopy], now: Timestamp) -> Table {
         let age = format_age(copy, now);
         table.row(
             [
-                &copy.id,
+                copy.id.as_str(),
                 &volumes,
                 copy.role.as_str(),
                 copy.node.as_str(),

@@ -35,7 +35,7 @@ fn build_table(trash: &[VolumeCopy], now: Timestamp) -> Table {
         .with_optional(&["BY", "REMARK"]);
     for copy in trash {
         let cells = [
-            copy.id.clone(),
+            copy.id.to_string(),
             VolumeRef::join(&copy.volumes),
             copy.node.to_string(),
             copy.taken_at.map(|at| style::age(now, at)).unwrap_or_default(),

@@ -52,7 +52,8 @@ pub(crate) async fn inspect(
     let all = client.volume_details(true).await?;
     let mut volumes = Vec::new();
     for name in names {
-        let has_name = |volume: &&VolumeDetails| volume.id == *name || volume.summary.name == *name;
+        let has_name =
+            |volume: &&VolumeDetails| volume.id == name.as_str() || volume.summary.name == *name;
         let copies: Vec<_> = all.iter().filter(has_name).cloned().collect();
         if copies.is_empty() {
             let message = format!("there is no volume {name}");
@@ -207,15 +208,15 @@ fn format_details(volume: &VolumeDetails, now: Timestamp) -> String {
         other => other.to_string(),
     };
     let lines = [
-        ("Volume:", volume.id.clone()),
-        ("Node:", volume.summary.node.to_string()),
-        ("State:", format_state(volume).to_owned()),
-        ("Kind:", kind.to_owned()),
-        ("Owner:", owner.to_string()),
-        ("Origin:", origin),
-        ("Location:", volume.location().to_owned()),
-        ("Users:", format_users(volume).join(", ")),
-        ("Size:", format_size(volume)),
+        ("Volume:", volume.id.to_string()),
+        ("Node:", volume.summary.node.to_string().into()),
+        ("State:", format_state(volume).into()),
+        ("Kind:", kind.into()),
+        ("Owner:", owner.to_string().into()),
+        ("Origin:", origin.into()),
+        ("Location:", volume.location().into()),
+        ("Users:", format_users(volume).join(", ").into()),
+        ("Size:", format_size(volume).into()),
     ];
     let format = |(label, value): (&str, String)| {
         format!("{label:<11}{}\n", one_line(if value.is_empty() { "-" } else { &value }))

@@ -41,7 +41,7 @@ impl From<model::VolumeDetails> for pb::VolumeSummary {
             writes: user.writes,
         };
         Self {
-            id: v.id,
+            id: v.id.into(),
             kind: v.kind.to_string(),
             origin: v.origin.to_string(),
             state: v.state.to_string(),
@@ -69,7 +69,7 @@ impl TryFrom<pb::VolumeSummary> for model::VolumeDetails {
             })
         };
         Ok(Self {
-            id: v.id,
+            id: v.id.into(),
             kind: model::VolumeKind::from_name(&v.kind).unwrap_or(derived.kind),
             origin: model::VolumeOrigin::from_name(&v.origin).unwrap_or(derived.origin),
             state: model::VolumeState::from_name(&v.state).unwrap_or(derived.state),

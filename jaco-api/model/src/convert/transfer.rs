@@ -13,14 +13,14 @@ use crate::{
 
 impl From<VolumeRef> for pb::VolumeRef {
     fn from(v: VolumeRef) -> Self {
-        Self { id: v.id, name: v.name, deployment: v.deployment.to_string() }
+        Self { id: v.id.into(), name: v.name, deployment: v.deployment.to_string() }
     }
 }
 
 impl TryFrom<pb::VolumeRef> for VolumeRef {
     type Error = InvalidMessage;
     fn try_from(m: pb::VolumeRef) -> Result<Self, InvalidMessage> {
-        Ok(Self { id: m.id, name: m.name, deployment: parse("deployment", &m.deployment)? })
+        Ok(Self { id: m.id.into(), name: m.name, deployment: parse("deployment", &m.deployment)? })
     }
 }
 
@@ -73,8 +73,8 @@ impl From<VolumeTransfer> for pb::VolumeTransfer {
             to: v.to.to_string(),
             volumes: v.volumes.into_iter().map(Into::into).collect(),
             destination: v.destination.map(Into::into),
-            source_copy: v.source_copy,
-            copy: v.copy,
+            source_copy: v.source_copy.map(Into::into),
+            copy: v.copy.into(),
             consistency: v.consistency.to_string(),
             services: v.services,
             step: v.step,
@@ -116,8 +116,8 @@ impl TryFrom<pb::VolumeTransfer> for VolumeTransfer {
             to: parse("to", &m.to)?,
             volumes: m.volumes.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             destination: m.destination.map(TryInto::try_into).transpose()?,
-            source_copy: m.source_copy,
-            copy: m.copy,
+            source_copy: m.source_copy.map(Into::into),
+            copy: m.copy.into(),
             consistency: parse("consistency", &m.consistency)?,
             services: m.services,
             step: m.step,
@@ -196,7 +196,7 @@ impl TryFrom<pb::StandbyStatus> for StandbyStatus {
 impl From<VolumeCopy> for pb::VolumeCopy {
     fn from(v: VolumeCopy) -> Self {
         Self {
-            id: v.id,
+            id: v.id.into(),
             role: v.role.to_string(),
             node: v.node.to_string(),
             volumes: v.volumes.into_iter().map(Into::into).collect(),
@@ -220,7 +220,7 @@ impl TryFrom<pb::VolumeCopy> for VolumeCopy {
     type Error = InvalidMessage;
     fn try_from(m: pb::VolumeCopy) -> Result<Self, InvalidMessage> {
         Ok(Self {
-            id: m.id,
+            id: m.id.into(),
             role: parse("role", &m.role)?,
             node: parse("node", &m.node)?,
             volumes: m.volumes.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,

@@ -14,8 +14,8 @@ use jaco_model::{
     model::{
         BindAllowlist, ContainerSpec, DeploymentDefinition, DeploymentName, Digest, Drill,
         FILE_VOLUME_PREFIX, FailureAction, FileContent, FileSource, Mount, MountSource,
-        NetworkSpec, Placement, PreviewSpec, ServiceDefinition, ServiceName, Span, VolumeName,
-        VolumeRef, VolumeSpec, file_volume_name, path_below, volume_location,
+        NetworkSpec, Placement, PreviewSpec, ServiceDefinition, ServiceName, Span, VolumeId,
+        VolumeName, VolumeRef, VolumeSpec, file_volume_name, path_below, volume_location,
     },
 };
 use jaco_state::{
@@ -95,9 +95,9 @@ impl DrillCopy {
     /// Returns the volume that the copy has in place of one of production.
     pub(crate) fn find_counterpart(&self, name: &str) -> VolumeRef {
         let deployment = self.spec.deployment.clone();
-        let own_key = self.restored.get(name).and_then(|volume| volume.id.split_once('/'));
+        let own_key = self.restored.get(name).map(|volume| volume.id.key());
         let digest = format!("volume-{}", Digest::of(name.as_bytes()).short());
-        let key = own_key.and_then(|(_, key)| VolumeName::new(key).ok());
+        let key = own_key.and_then(|key| VolumeName::new(key).ok());
         let key = key.unwrap_or_else(|| VolumeName::new(digest).expect("a digest is a valid name"));
 
         let name = if name.starts_with(FILE_VOLUME_PREFIX) {
@@ -105,7 +105,7 @@ impl DrillCopy {
         } else {
             VolumeSpec::engine_name(&deployment, &key)
         };
-        VolumeRef { id: format!("{deployment}/{key}"), name, deployment }
+        VolumeRef { id: VolumeId::new(&deployment, key.as_str()), name, deployment }
     }
 
     pub(crate) fn has_services(&self) -> bool {

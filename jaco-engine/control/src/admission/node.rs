@@ -129,7 +129,7 @@ fn refuse_data_loss(state: &State, node: &Node) -> Result<(), ApiError> {
         state.dependants_of_volume(record).next().is_some()
             && !state.is_disposable(&state.volume_ref(record))
     });
-    let ids: Vec<String> = needed.map(|record| state.volume_id(record)).collect();
+    let ids: Vec<_> = needed.map(|record| state.volume_id(record)).collect();
     if !ids.is_empty() {
         let message = format!("{} has data that services need: {}", node.name, ids.join(", "));
         let hint = suggest_move(state, node);

@@ -73,7 +73,7 @@ impl BackupJob {
 
 /// Returns the file name that a volume prefers in a backup: `shop/./pg/data` becomes `pg_data`.
 fn name_in_backup(volume: &VolumeRef, content: BackupContent) -> String {
-    let key = volume.id.split_once('/').map_or("", |(_deployment, key)| key);
+    let key = volume.id.key();
     let name = key.trim_start_matches(['.', '/']).replace('/', "_");
     match content {
         BackupContent::Files => name,

@@ -13,7 +13,7 @@ use jaco_control::{
 };
 use jaco_model::{
     error::ApiError,
-    model::{BackupChange, VolumeBackup, VolumeBackupList},
+    model::{BackupChange, CopyId, VolumeBackup, VolumeBackupList},
 };
 use jaco_state::state::{Transfer, TransferOperation};
 use tokio::sync::mpsc;
@@ -71,7 +71,7 @@ impl VolumeData for NodeTransfers {
         Ok(self.receive_archive(transfer, archive).await?)
     }
 
-    async fn pack_volume(&self, copy: &str, volume: &str) -> Result<VolumeChunks, ApiError> {
+    async fn pack_volume(&self, copy: &CopyId, volume: &str) -> Result<VolumeChunks, ApiError> {
         Ok(self.pack(copy, volume).await?)
     }
 

@@ -2,7 +2,7 @@
 
 use std::{fs, io, path::Path};
 
-use jaco_model::model::{CopyRole, Lineage, VolumeCopy, VolumeRef};
+use jaco_model::model::{CopyId, CopyRole, Lineage, VolumeCopy, VolumeRef};
 use jaco_state::state::{State, VolumeRecord};
 
 const FILE_NAME: &str = "copy.json";
@@ -38,7 +38,7 @@ pub(super) struct Arrival {
 }
 
 impl Arrival {
-    pub(super) fn new(state: &State, record: &VolumeRecord, copy: &str, role: CopyRole) -> Self {
+    pub(super) fn new(state: &State, record: &VolumeRecord, copy: &CopyId, role: CopyRole) -> Self {
         Self {
             empty: VolumeCopy::new(copy, role, &state.node_name(record.volume.node), &[]),
             volume: state.volume_ref(record),
@@ -48,7 +48,7 @@ impl Arrival {
 
     /// Adds the volume to the description of the copy, whose directory must exist in the store.
     pub(super) fn describe(self, store: &Path) -> io::Result<()> {
-        let directory = store.join(&self.empty.id);
+        let directory = store.join(self.empty.id.as_str());
         let mut copy = read_description(&directory).unwrap_or(self.empty);
         // An earlier attempt may have added it.
         if copy.find_volume(&self.volume.name).is_none() {

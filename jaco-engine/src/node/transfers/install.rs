@@ -83,7 +83,7 @@ impl NodeTransfers {
         };
 
         // Once a volume has given its data away, the only way is forward.
-        let previous = fs::read_dir(locate_data_in_copy(&store, &transfer.id));
+        let previous = fs::read_dir(locate_data_in_copy(&store, &transfer.previous_data()));
         let has_begun = previous.is_ok_and(|mut roots| roots.next().is_some());
         let has_unbound = self.has_unbound(plan).await.map_err(TransferError::into_retry)?;
         Err(if has_begun || has_unbound { error.into_retry() } else { error })
@@ -123,7 +123,7 @@ impl NodeTransfers {
 
         for installed in &plan.volumes {
             let root = installed.root.clone();
-            let link = store.join(&transfer.copy).join(name_link(transfer, &root));
+            let link = store.join(transfer.copy.as_str()).join(name_link(transfer, &root));
             let staged = mirror.run(move |mirror| mirror.root(&root)).await?;
 
             // The link shows that an earlier attempt has passed the checks.
@@ -149,7 +149,8 @@ impl NodeTransfers {
                 link,
                 staged,
                 previous: installed.keeps_previous.then(|| store.join(&transfer.id)),
-                arrival: replaced.map(|record| Arrival::new(&state, record, &transfer.id, role)),
+                arrival: replaced
+                    .map(|record| Arrival::new(&state, record, &transfer.previous_data(), role)),
             };
             let store = store.to_owned();
             mirror.run(move |_| exchange.run(&store)).await?;
@@ -184,7 +185,7 @@ impl NodeTransfers {
         let request = self.describe_volume(volume);
         // A directory of the host may be a mount point, so it cannot be exchanged. It stays.
         if let Some(directory) = self.find_binding(&request.name).await? {
-            tracing::info!(volume = volume.id, ?directory, "unbinding a volume from its directory");
+            tracing::info!(volume = %volume.id, ?directory, "unbinding a volume from its directory");
             self.runtime.remove_volume(&request.name).await?;
         }
         self.runtime.create_volume(&request).await?;
@@ -223,7 +224,7 @@ impl NodeTransfers {
             Ok(document) => document,
             Err(error) => {
                 // The stopped services need their data more than the volume needs its labels.
-                tracing::warn!(volume = volume.id, %error, "cannot read the options of a volume");
+                tracing::warn!(volume = %volume.id, %error, "cannot read the options of a volume");
                 return None;
             }
         };

@@ -72,7 +72,8 @@ impl NodeTransfers {
             return Ok(Some(PathBuf::from(location)).filter(|directory| directory.is_dir()));
         }
 
-        let retired = locate_data_in_copy(&self.open_store().await?, &transfer.id).join(&location);
+        let retired = locate_data_in_copy(&self.open_store().await?, &transfer.previous_data())
+            .join(&location);
         if retired.is_dir() {
             return Ok(Some(retired));
         }

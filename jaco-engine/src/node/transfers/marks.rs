@@ -185,7 +185,7 @@ impl NodeTransfers {
             return Ok(None);
         }
         if finding.condition == StorageCondition::Missing {
-            tracing::warn!(volume = state.volume_id(record), "the data of a volume is missing");
+            tracing::warn!(volume = %state.volume_id(record), "the data of a volume is missing");
         }
         Ok(Some(finding))
     }

@@ -7,7 +7,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use jaco_control::rpc::VolumeChunks;
 use jaco_model::{
     error::ErrorCode,
-    model::{Feature, Span, TransferPhase, transferred_volume_name},
+    model::{CopyId, Feature, Span, TransferPhase, transferred_volume_name},
 };
 use jaco_state::{
     command::TransferEvent,
@@ -239,7 +239,7 @@ impl NodeTransfers {
     /// Returns a volume of a copy as a tar archive.
     pub(super) async fn pack(
         &self,
-        copy: &str,
+        copy: &CopyId,
         volume: &str,
     ) -> Result<VolumeChunks, TransferError> {
         let is_known = self.state().copy(copy).is_some_and(|row| row.find_volume(volume).is_some());

@@ -20,7 +20,7 @@ impl NodeTransfers {
     /// Moves the data of a transfer's volumes into a copy with the id of the transfer.
     pub(super) async fn retire(&self, transfer: &Transfer) -> Result<(), TransferError> {
         let state = self.state();
-        let previous = self.open_mirror(&transfer.id).await?;
+        let previous = self.open_mirror(&transfer.previous_data()).await?;
 
         // A node that returns after a recovery may still run the old containers.
         while !self.list_writers(&transfer.volumes).await?.is_empty() {
@@ -35,7 +35,8 @@ impl NodeTransfers {
                 continue;
             };
 
-            let arrival = Arrival::new(&state, record, &transfer.id, role_of_replaced(transfer));
+            let arrival =
+                Arrival::new(&state, record, &transfer.previous_data(), role_of_replaced(transfer));
             self.set_aside(&name, directory, &previous, arrival).await?;
             self.remove_emptied_volume(&name).await;
         }
@@ -74,7 +75,7 @@ impl NodeTransfers {
         }
 
         let store = self.open_store().await?;
-        let is_retired = locate_data_in_copy(&store, &transfer.id).join(name).exists();
+        let is_retired = locate_data_in_copy(&store, &transfer.previous_data()).join(name).exists();
         Ok(is_retired.then(PathBuf::new))
     }
 

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use jaco_model::model::{Feature, Node, Timestamp, VolumeCopy};
+use jaco_model::model::{CopyId, Feature, Node, Timestamp, VolumeCopy};
 use jaco_state::{
     assignment::trash_to_fill,
     command::{Command, RemoveCopy, StartTransfer},
@@ -52,7 +52,7 @@ impl SweepTrigger {
 #[derive(Default)]
 struct TrashUpkeep {
     /// The trash that could not be filled. Each failure is logged once.
-    failed: BTreeSet<String>,
+    failed: BTreeSet<CopyId>,
     measured_at: Option<Instant>,
 }
 
@@ -172,7 +172,7 @@ impl NodeTransfers {
                      deletes them"
                 );
             }
-            failed.insert(id.to_owned());
+            failed.insert(id.clone());
         }
         upkeep.failed = failed;
 

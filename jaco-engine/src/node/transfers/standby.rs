@@ -130,7 +130,7 @@ impl NodeTransfers {
             if let Ok(Err(error)) =
                 timeout(limit, Box::pin(self.take_step(state, copy, step))).await
             {
-                tracing::debug!(copy = copy.id, %error, "cannot keep a standing copy ready");
+                tracing::debug!(copy = %copy.id, %error, "cannot keep a standing copy ready");
             }
         });
         join_all(attempts).await;
@@ -183,17 +183,19 @@ impl NodeTransfers {
 
         let volume = &copy.volumes[0].id;
         match report {
-            StandbyReport::Released => tracing::info!(volume, "the writers may run again"),
+            StandbyReport::Released => tracing::info!(%volume, "the writers may run again"),
             StandbyReport::Unattended => {
                 tracing::info!(
-                    volume,
+                    %volume,
                     "the volume does not fail over while this daemon is stopped"
                 );
             }
-            StandbyReport::Stopping(cause) => tracing::info!(volume, %cause, "holding the writers"),
-            StandbyReport::Stopped => tracing::info!(volume, "the writers have stopped"),
+            StandbyReport::Stopping(cause) => {
+                tracing::info!(%volume, %cause, "holding the writers")
+            }
+            StandbyReport::Stopped => tracing::info!(%volume, "the writers have stopped"),
             StandbyReport::FenceDelay(_) | StandbyReport::Suspended(_) => {
-                tracing::debug!(volume, ?report, "reported the status of a standing copy");
+                tracing::debug!(%volume, ?report, "reported the status of a standing copy");
             }
         }
         Ok(())

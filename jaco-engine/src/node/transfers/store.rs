@@ -10,7 +10,7 @@ use std::{
 };
 
 use jaco_model::model::{
-    COPIES_VOLUME_PREFIX, DiskFaultKind, Feature, VolumeRef, transferred_volume_name,
+    COPIES_VOLUME_PREFIX, CopyId, DiskFaultKind, Feature, VolumeRef, transferred_volume_name,
 };
 use jaco_runtime::container::{Capability, EngineVolume, VolumeRequest};
 use jaco_state::state::CopyOrigin;
@@ -170,9 +170,9 @@ impl NodeTransfers {
 
     pub(super) async fn open_mirror(
         &self,
-        copy: &str,
+        copy: &CopyId,
     ) -> Result<FileWorker<Mirror>, TransferError> {
-        let path = self.open_store().await?.join(copy);
+        let path = self.open_store().await?.join(copy.as_str());
         FileWorker::open(&self.api.node, move |cancellation| {
             Ok(Mirror::open(&path)?.with_cancellation(cancellation))
         })
@@ -210,7 +210,7 @@ impl NodeTransfers {
     }
 }
 
-pub(super) fn name_cache(copy: &str) -> String {
+pub(super) fn name_cache(copy: &CopyId) -> String {
     format!("{copy}{CACHE_SUFFIX}")
 }
 
@@ -220,6 +220,6 @@ pub(super) fn name_roots(volumes: &[VolumeRef]) -> Vec<String> {
 }
 
 /// Returns the directory that contains the roots of a copy, without opening the copy.
-pub(super) fn locate_data_in_copy(store: &Path, copy: &str) -> PathBuf {
-    store.join(copy).join("data")
+pub(super) fn locate_data_in_copy(store: &Path, copy: &CopyId) -> PathBuf {
+    store.join(copy.as_str()).join("data")
 }

@@ -7,7 +7,7 @@ use jaco_state::state::Transfer;
 
 pub(super) fn volume(key: &str) -> VolumeRef {
     VolumeRef {
-        id: format!("shop/{key}"),
+        id: format!("shop/{key}").into(),
         name: format!("jaco_shop_{key}"),
         deployment: "shop".parse().unwrap(),
     }

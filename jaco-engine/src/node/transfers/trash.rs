@@ -1,7 +1,7 @@
 //! Moves deleted volumes into this node's trash, and empties that when the disk is filling up.
 //! Each step may be repeated after a crash.
 
-use jaco_model::model::{CopyRole, DeletionCause};
+use jaco_model::model::{CopyId, CopyRole, DeletionCause};
 use jaco_runtime::container::{Capability, EngineVolume, label};
 use jaco_state::{
     command::{Command, RecordTrash, RemoveCopy},
@@ -16,7 +16,7 @@ use crate::node::containers::volumes::inventory::has_random_name;
 
 impl NodeTransfers {
     /// Moves the volumes that are bound for the trash with this id, and reports that.
-    pub(super) async fn fill_trash(&self, state: &State, id: &str) -> Result<(), TransferError> {
+    pub(super) async fn fill_trash(&self, state: &State, id: &CopyId) -> Result<(), TransferError> {
         let records: Vec<_> = state.volumes_bound_for(id).collect();
         let mut moved = Vec::new();
 
@@ -29,7 +29,7 @@ impl NodeTransfers {
 
             for record in records {
                 if self.move_into_trash(record, id).await? {
-                    tracing::info!(volume = state.volume_id(record), id, "moved to the trash");
+                    tracing::info!(volume = %state.volume_id(record), %id, "moved to the trash");
                     moved.push(record.volume.name.clone());
                 }
             }
@@ -43,7 +43,7 @@ impl NodeTransfers {
     async fn move_into_trash(
         &self,
         record: &VolumeRecord,
-        id: &str,
+        id: &CopyId,
     ) -> Result<bool, TransferError> {
         let name = record.location();
         let volume = self.find_volume(&name).await?.filter(|volume| self.owns(record, volume));
@@ -84,7 +84,7 @@ impl NodeTransfers {
             return Ok(());
         }
 
-        tracing::warn!(copy = oldest.id, "the disk is almost full; deleting the oldest trash");
+        tracing::warn!(copy = %oldest.id, "the disk is almost full; deleting the oldest trash");
         let removal = RemoveCopy::new(oldest.id.clone(), DeletionCause::OutOfSpace);
         self.submit(Command::RemoveCopy(removal)).await
     }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fs, io, path::Path};
 
-use jaco_model::model::{CopyRole, Feature, VolumeCopy};
+use jaco_model::model::{CopyId, CopyRole, Feature, VolumeCopy};
 use jaco_state::{
     command::{Command, ReportStore},
     state::State,
@@ -67,7 +67,7 @@ impl NodeTransfers {
 
     /// Lists the ids of the copies whose files are gone. No container mounts the store, so
     /// `docker volume prune` may delete it.
-    async fn list_vanished_copies(&self, state: &State) -> Result<Vec<String>, TransferError> {
+    async fn list_vanished_copies(&self, state: &State) -> Result<Vec<CopyId>, TransferError> {
         let mut copies: Vec<_> = state.copies().filter(|copy| copy.node == self.api.node).collect();
         copies.retain(|copy| is_at_rest(state, copy));
         if copies.is_empty() {

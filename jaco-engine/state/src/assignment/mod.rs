@@ -27,9 +27,9 @@ use std::{
 
 use jaco_model::model::{
     AssignedFile, AssignedNetwork, AssignedReplica, AssignedSubnet, AssignedVolumes, Assignment,
-    ContainerSpec, DeploymentName, Digest, FileContent, FileSource, Intent, Mode, Mount, NamedFile,
-    NetworkName, NetworkSpec, NodeId, Replica, ReplicaId, RestartPolicy, ServiceDefinition,
-    StartCheck, Subnet, SubnetKey, TransferPhase, Volume,
+    ContainerSpec, CopyId, DeploymentName, Digest, FileContent, FileSource, Intent, Mode, Mount,
+    NamedFile, NetworkName, NetworkSpec, NodeId, Replica, ReplicaId, RestartPolicy,
+    ServiceDefinition, StartCheck, Subnet, SubnetKey, TransferPhase, Volume,
 };
 
 pub(crate) use backends::BackendFinder;
@@ -123,7 +123,7 @@ pub fn volumes_to_remove(
 }
 
 /// Lists the ids of the trash into which a node must move volumes now.
-pub fn trash_to_fill(state: &State, node: NodeId) -> BTreeSet<&str> {
+pub fn trash_to_fill(state: &State, node: NodeId) -> BTreeSet<&CopyId> {
     let is_free = |record: &VolumeRecord| {
         let is_installed = state.transfers().any(|transfer| {
             transfer.phase == TransferPhase::Installing
@@ -133,7 +133,7 @@ pub fn trash_to_fill(state: &State, node: NodeId) -> BTreeSet<&str> {
     };
 
     let own = state.volume_records().filter(|record| record.volume.node == node);
-    let mut ids: BTreeSet<_> = own.filter_map(|record| record.disposal.trash.as_deref()).collect();
+    let mut ids: BTreeSet<_> = own.filter_map(|record| record.disposal.trash.as_ref()).collect();
     ids.retain(|id| state.volumes_bound_for(id).all(is_free));
     ids
 }

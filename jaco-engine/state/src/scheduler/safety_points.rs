@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use jaco_model::model::{Deployment, Intent, Replica};
+use jaco_model::model::{CopyId, Deployment, Intent, Replica};
 
 use super::{
     input::{ServiceInput, active_rollout, may_roll},
@@ -84,8 +84,9 @@ fn find_failure(
     services: &Services<'_>,
 ) -> Option<String> {
     let name = &deployment.name;
-    let is_gone =
-        |copy: &str| state.copy(copy).is_none() && state.transfers().all(|own| own.copy != copy);
+    let is_gone = |copy: &CopyId| {
+        state.copy(copy).is_none() && state.transfers().all(|own| own.copy != *copy)
+    };
     let removed = pending.point.parts.iter().find(|part| is_gone(&part.copy));
     let failure = pending
         .failure

@@ -47,8 +47,8 @@ use std::{net::IpAddr, sync::Arc};
 use imbl::{OrdMap, OrdSet};
 use ipnet::IpNet;
 use jaco_model::model::{
-    AccessSettings, AuditEvent, BackupSettings, ClusterId, Deployment, DeploymentName, Digest,
-    Domain, FileId, Identity, JoinToken, NamedFile, NetworkName, Node, NodeId, NodeName,
+    AccessSettings, AuditEvent, BackupSettings, ClusterId, CopyId, Deployment, DeploymentName,
+    Digest, Domain, FileId, Identity, JoinToken, NamedFile, NetworkName, Node, NodeId, NodeName,
     OperatorToken, Protocol, Replica, ReplicaEvent, ReplicaId, RepoName, Sealed, ServiceName,
     Settings, StoredCertificate, Subnet, SubnetKey, Timestamp, UpdateSettings, VirtualAddress,
     VirtualAddressKey, VolumeBackupStatus, VolumeCopy,
@@ -190,11 +190,11 @@ pub struct State {
     /// Running and recent transfers of volumes, by id.
     pub(crate) transfers: Table<String, Transfer>,
     /// Copies of volumes, by id.
-    pub(crate) copies: Table<String, VolumeCopy>,
+    pub(crate) copies: Table<CopyId, VolumeCopy>,
     /// The results of backups, by the names of their volumes.
     pub(crate) volume_backups: Table<String, VolumeBackupStatus>,
     /// The directories of copies that nodes must delete, by node and name.
-    pub(crate) tombstones: Table<(NodeName, String), Tombstone>,
+    pub(crate) tombstones: Table<(NodeName, CopyId), Tombstone>,
     /// The rules for the copies and backups of volumes, by their owners and their names.
     pub(crate) protections: Table<(DeploymentName, String), VolumeProtection>,
     /// Notifications and filling disks.

@@ -101,8 +101,8 @@ fn full() -> State {
         }),
     );
     let cause = jaco_model::model::DeletionCause::Expired;
-    let tombstone = super::Tombstone { node: name("a"), directory: "c1".to_owned(), cause };
-    s.state.tombstones.put((name("a"), "c1".to_owned()), Arc::new(tombstone));
+    let tombstone = super::Tombstone { node: name("a"), directory: "c1".into(), cause };
+    s.state.tombstones.put((name("a"), "c1".into()), Arc::new(tombstone));
     let protection = super::VolumeProtection {
         deployment: name("shop"),
         name: "shop_data".to_owned(),

@@ -8,8 +8,8 @@ use std::{
 use jaco_model::{
     convert::InvalidMessage,
     model::{
-        DeploymentName, Digest, NodeName, RegistryBuild, RevisionOrigin, ServiceName, Timestamp,
-        UpdateSettings, VolumeRef,
+        CopyId, DeploymentName, Digest, NodeName, RegistryBuild, RevisionOrigin, ServiceName,
+        Timestamp, UpdateSettings, VolumeRef,
     },
 };
 use serde::{Deserialize, Serialize};
@@ -141,7 +141,7 @@ pub struct StoredSafetyPoint {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SafetyPointPart {
     /// The id of the copy.
-    pub copy: String,
+    pub copy: CopyId,
     /// Its node.
     pub node: NodeName,
     /// Its volumes.
@@ -156,7 +156,7 @@ pub struct PendingSafetyPoint {
     /// Its stage.
     pub stage: SafetyStage,
     /// The copies that lack only their last pass.
-    pub primed: BTreeSet<String>,
+    pub primed: BTreeSet<CopyId>,
     /// The reason why a copy has failed.
     pub failure: Option<String>,
 }

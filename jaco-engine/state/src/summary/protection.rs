@@ -217,7 +217,7 @@ fn advise_without_failover(state: &State, replica: &Replica) -> Option<RecoveryA
         let outlook = format!("`jaco volume export {} --dump` returns its last dump", volume.id);
         return Some(RecoveryAdvice { outlook: Some(outlook), remedy: None });
     } else {
-        OperatorAction::Restore { volume: volume.volume_id() }
+        OperatorAction::Restore { volume: volume.id.clone() }
     };
     let effect = match state.find_own_backup(&volume.name) {
         Some(time) => format!("starts it on its last backup, and loses the writes since {time}"),
@@ -236,7 +236,7 @@ fn advise_partial_promotion(state: &State, replica: &Replica, copy: &VolumeCopy)
     }
 
     let effect = format!("starts it on {}, and loses the writes since {time}", copy.node);
-    Some(Remedy::new(OperatorAction::Promote { volume: volume.volume_id() }, effect))
+    Some(Remedy::new(OperatorAction::Promote { volume: volume.id.clone() }, effect))
 }
 
 /// Explains what happens to a replica that its node holds, because a volume that fails over has
@@ -265,7 +265,7 @@ pub(super) fn describe_missing_data(state: &State, replica: &Replica) -> Option<
         }
         (Some(reason), _) => format!("it cannot fail over: {reason}"),
     };
-    let volume = missing.volume_id();
+    let volume = missing.id.clone();
     let promote = OperatorAction::Promote { volume: volume.clone() };
     let mut text = format!(
         "volume {id} no longer exists on {node}; {outlook}; `{promote}` starts it on its copy now"
@@ -278,7 +278,7 @@ pub(super) fn describe_missing_data(state: &State, replica: &Replica) -> Option<
 
 /// Says when the services of a lost node start on a copy, or how an operator makes them.
 fn advise_failover(state: &State, copy: &VolumeCopy, source: &Node) -> Option<RecoveryAdvice> {
-    let volume = state.choose_main_volume(&copy.volumes)?.volume_id();
+    let volume = state.choose_main_volume(&copy.volumes)?.id.clone();
     let to = &copy.node;
     let now = source.condition_since;
     if let Some(FailoverPolicy { after, .. }) = find_automatic_policy(state, copy, source, now) {

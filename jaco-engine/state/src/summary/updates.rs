@@ -1,7 +1,7 @@
 //! Derives the status of a deployment's images and safety points, which all views show.
 
 use jaco_model::model::{
-    DeploymentName, DeploymentPhase, DeploymentUpdates, SafetyPoint, Timestamp, VolumeRef, units,
+    DeploymentName, DeploymentPhase, DeploymentUpdates, SafetyPoint, Timestamp, units,
 };
 
 use crate::{
@@ -38,7 +38,7 @@ pub fn describe_safety_point(
     point.revision = stored.revision;
     point.taken_at = stored.taken_at;
     point.expires_at = stored.expires_at;
-    point.volumes = stored.volumes().map(VolumeRef::volume_id).collect();
+    point.volumes = stored.volumes().map(|volume| volume.id.clone()).collect();
     point.volumes.sort();
     point.volumes.dedup();
     point.left_out.clone_from(&stored.left_out);

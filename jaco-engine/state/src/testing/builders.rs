@@ -420,7 +420,7 @@ pub fn inactive_services() -> InactiveServices {
 /// Returns a queued move of `shop/data`.
 pub fn transfer() -> Transfer {
     let volume = VolumeRef {
-        id: "shop/data".to_owned(),
+        id: "shop/data".into(),
         name: "jaco_shop_data".to_owned(),
         deployment: name("shop"),
     };

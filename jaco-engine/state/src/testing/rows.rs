@@ -21,7 +21,7 @@ const NODES: [&str; 3] = ["a", "b", "c"];
 /// Returns the volume of `shop` with this key.
 pub(crate) fn volume(key: &str) -> VolumeRef {
     VolumeRef {
-        id: format!("shop/{key}"),
+        id: format!("shop/{key}").into(),
         name: format!("jaco_shop_{key}"),
         deployment: name("shop"),
     }
@@ -108,7 +108,7 @@ impl VolumeRows {
     }
 
     pub(crate) fn edit_copy(&mut self, id: &str, edit: impl FnOnce(&mut VolumeCopy)) {
-        self.change(|tx| tx.edit_copy(id, edit));
+        self.change(|tx| tx.edit_copy(&id.into(), edit));
     }
 
     /// Adds a queued transfer of `shop/data` into a copy.
@@ -120,7 +120,7 @@ impl VolumeRows {
     ) -> Transfer {
         let mut transfer =
             Transfer::new(copy, operation, vec![volume("data")], name("a"), name("b"));
-        transfer.copy = copy.to_owned();
+        transfer.copy = copy.into();
         edit(&mut transfer);
         self.state.transfers.put(transfer.id.clone(), Arc::new(transfer.clone()));
         transfer
@@ -139,12 +139,12 @@ impl VolumeRows {
     }
 
     pub(crate) fn copy(&self, id: &str) -> &VolumeCopy {
-        self.state.copy(id).expect("the copy has a row")
+        self.state.copy(&id.into()).expect("the copy has a row")
     }
 
     /// Describes what has become of a copy, as in `trash for 7 days`.
     pub(crate) fn describe_copy(&self, id: &str) -> String {
-        let Some(copy) = self.state.copy(id) else {
+        let Some(copy) = self.state.copy(&id.into()) else {
             let is_deleted = self.state.tombstones.iter().any(|(_, row)| row.directory == id);
             return if is_deleted { "deleted" } else { "forgotten" }.to_owned();
         };

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use jaco_model::model::{
-    CopyConsistency, CopyRole, DeploymentName, Digest, Intent, NodeName, Replica, RevisionOrigin,
-    ServiceDefinition, ServiceName, Timestamp, TransferPhase, VolumeKind, VolumeRef,
+    CopyConsistency, CopyId, CopyRole, DeploymentName, Digest, Intent, NodeName, Replica,
+    RevisionOrigin, ServiceDefinition, ServiceName, Timestamp, TransferPhase, VolumeKind,
+    VolumeRef,
 };
 
 use crate::{
@@ -64,9 +65,9 @@ impl State {
                     continue;
                 }
                 if policy.skips_safety_points {
-                    scope.excepted.insert(self.volume_id(record));
+                    scope.excepted.insert(self.volume_id(record).into());
                 } else if is_foreign || record.condition.is_uncopyable() {
-                    scope.uncopyable.insert(self.volume_id(record));
+                    scope.uncopyable.insert(self.volume_id(record).into());
                 } else if record.confirmed && !record.volume.removing {
                     copied.push(record);
                 }
@@ -237,7 +238,7 @@ impl State {
     }
 
     /// Returns whether a copy of a safety point still has a volume.
-    fn has_saved(&self, copy: &str, volume: &VolumeRef) -> bool {
+    fn has_saved(&self, copy: &CopyId, volume: &VolumeRef) -> bool {
         self.copy(copy).is_some_and(|copy| {
             copy.role == CopyRole::Previous && copy.find_volume(&volume.name).is_some()
         })

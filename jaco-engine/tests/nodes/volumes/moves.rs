@@ -101,7 +101,7 @@ volumes: {data: {}, dumps: {}}";
     assert_eq!(site.container("shop/web"), web);
     let copies = site.volume("shop/data", |volume| volume.copies.len() == 2).await.copies;
     assert!(copies.iter().all(|copy| copy.role == CopyRole::Previous && copy.expires_at.is_some()));
-    site.laptop.remove_copy(copies[0].copy_id()).await.unwrap();
+    site.laptop.remove_copy(copies[0].id.clone()).await.unwrap();
     site.wait_for_directories(usize::from(copies[0].node == "b"), 0).await;
     site.delete("shop", true).await;
     let trash = site.laptop.trash().await.unwrap();

@@ -18,13 +18,13 @@ async fn a_limited_token_reaches_neither_the_backups_nor_the_trash_of_a_namesake
         assert_eq!(successor.trash().await.unwrap(), []);
 
         let by_id = RestoreOptions::new().with_backup(backup.backup_id());
-        let by_copy = RestoreOptions::new().with_copy(trash.copy_id());
+        let by_copy = RestoreOptions::new().with_copy(trash.id.clone());
         for options in [RestoreOptions::new(), by_id, by_copy] {
             assert!(data.start_restore(&options).await.is_err(), "{options:?}");
         }
         let undelete = UndeleteOptions::new().with_allowed([Hazard::VolumeReplaced]);
         assert!(data.start_undelete(&undelete).await.is_err());
-        let export = data.start_export(&ExportOptions::new().with_copy(trash.copy_id())).await;
+        let export = data.start_export(&ExportOptions::new().with_copy(trash.id.clone())).await;
         assert!(export.unwrap().download().await.is_err());
     };
     assert_fenced().await;

@@ -208,8 +208,9 @@ impl FailoverRun {
             return Err(Violation { invariant, what: format!("{loss:?}: {report:?}") });
         }
 
-        let kept =
-            last.and_then(|own| state.copy(&own.id)).filter(|own| own.role == CopyRole::Diverged);
+        let kept = last
+            .and_then(|failover| state.copy(&failover.previous_data()))
+            .filter(|own| own.role == CopyRole::Diverged);
         let directory = kept.map(|copy| self.site.locate_copy(&copy.node, &copy.id).join(VOLUME));
         if directory.is_none_or(|directory| read_last_write(&directory) != loss.acknowledged) {
             let what = format!("no diverged copy has {loss:?}");

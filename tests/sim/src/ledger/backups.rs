@@ -56,7 +56,7 @@ impl BackupLedger {
     pub(super) fn add(&mut self, backup: &VolumeBackup, is_manual: bool, writes: &WriteLedger) {
         let volumes = backup.volumes.iter().map(|stored| {
             let history = Write::from_size(stored.bytes).map(|last| writes.history_of(last));
-            (stored.volume.id.clone(), history)
+            (stored.volume.id.to_string(), history)
         });
         let seen = self.seen.entry(backup.id.clone()).or_insert(SeenBackup {
             taken_at: backup.taken_at,

@@ -180,7 +180,7 @@ pub(super) struct VolumeExcerpt {
 impl From<VolumeDetails> for VolumeExcerpt {
     fn from(volume: VolumeDetails) -> Self {
         Self {
-            id: volume.id,
+            id: volume.id.into(),
             node: volume.summary.node,
             kind: volume.kind,
             origin: volume.origin,
@@ -204,7 +204,7 @@ struct CopyExcerpt {
 impl From<VolumeCopy> for CopyExcerpt {
     fn from(copy: VolumeCopy) -> Self {
         let VolumeCopy { id, role, node, taken_at, error, .. } = copy;
-        Self { id, role, node, taken_at, failed: error.is_some() }
+        Self { id: id.into(), role, node, taken_at, failed: error.is_some() }
     }
 }
 

@@ -215,7 +215,7 @@ async fn save_group(
     let mut reports = Vec::new();
 
     for volume in &export.volumes {
-        let key = volume.id.split_once('/').map_or("", |(_deployment, key)| key);
+        let key = volume.id.key();
         let mut name = key.trim_start_matches(['.', '/']).replace(['/', ':'], "_");
         while name.is_empty() || names.contains(&name) {
             name.push('_');
@@ -224,7 +224,7 @@ async fn save_group(
         names.push(name);
 
         let file = ExportFile::create(&path)?;
-        let archive = client.volume(volume.volume_id()).start_export(&options).await?;
+        let archive = client.volume(volume.id.clone()).start_export(&options).await?;
         reports.extend(save(&volume.id, archive.download().await?, Some(file), out).await?);
     }
     Ok(reports)

@@ -149,7 +149,7 @@ pub(super) async fn finish(
 pub(super) async fn name_previous_data(done: &VolumeTransfer, client: &Client, out: &Output) {
     // The transfer has succeeded, so the command must not fail because this remark is missing.
     let Ok(copies) = client.volume_copies().await else { return };
-    let previous = copies.iter().find(|copy| copy.copy_id() == done.previous_data());
+    let previous = copies.iter().find(|copy| copy.id == done.previous_data());
     if let Some(copy) = previous
         && copy.expires_at.is_some()
     {

@@ -31,11 +31,11 @@ fn list_meant(args: &UndeleteArgs, trash: &[VolumeCopy]) -> Vec<VolumeId> {
 
     let mut ids = Vec::new();
     for copy in entries {
-        if args.copy.as_ref().is_some_and(|id| *id != copy.copy_id()) {
+        if args.copy.as_ref().is_some_and(|id| *id != copy.id) {
             continue;
         }
         let own = copy.volumes.iter().filter(|volume| volume.deployment == args.volume.as_str());
-        ids.extend(own.map(VolumeRef::volume_id));
+        ids.extend(own.map(|volume| volume.id.clone()));
     }
 
     if ids.is_empty() {
@@ -88,7 +88,7 @@ async fn undelete_all(
         print_warnings(started.accepted(), out);
 
         let transfer = follow(started.accepted(), args.limit.wait, client, out).await?;
-        undeleted.extend(transfer.volumes.iter().map(VolumeRef::volume_id));
+        undeleted.extend(transfer.volumes.iter().map(|volume| volume.id.clone()));
         done.push(transfer);
     }
     Ok(())

@@ -1,22 +1,20 @@
-//! The ids by which requests refer to volumes, transfers, copies and backups.
+//! The ids of volumes, transfers, copies and backups.
 //!
-//! Each kind of id has its own type, so that one cannot be passed for another. They accept any
-//! string: the cluster assigns ids, and only it knows whether one exists.
+//! Each kind of id has its own type, so that one cannot be passed for another or compared with it.
+//! They accept any string: the cluster assigns ids, only it knows whether one exists, and whatever
+//! a release has stored must remain readable.
 
-use std::fmt;
+use std::{borrow::Borrow, convert::Infallible, fmt, ops::Deref, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-use super::{
-    VolumeDetails,
-    backup::VolumeBackup,
-    transfer::{VolumeCopy, VolumeRef, VolumeTransfer},
-};
+use super::{backup::VolumeBackup, transfer::VolumeTransfer};
+use crate::model::DeploymentName;
 
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
-        #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(transparent)]
         pub struct $name(String);
 
@@ -28,9 +26,47 @@ macro_rules! id {
             }
         }
 
+        impl fmt::Debug for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                fmt::Debug::fmt(&self.0, f)
+            }
+        }
+
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.pad(&self.0)
+            }
+        }
+
+        impl Deref for $name {
+            type Target = str;
+
+            fn deref(&self) -> &str {
+                &self.0
+            }
+        }
+
+        impl Borrow<str> for $name {
+            fn borrow(&self) -> &str {
+                &self.0
+            }
+        }
+
+        impl PartialEq<str> for $name {
+            fn eq(&self, other: &str) -> bool {
+                self.0 == other
+            }
+        }
+
+        impl PartialEq<&str> for $name {
+            fn eq(&self, other: &&str) -> bool {
+                self.0 == *other
+            }
+        }
+
+        impl From<$name> for String {
+            fn from(id: $name) -> Self {
+                id.0
             }
         }
 
@@ -49,6 +85,14 @@ macro_rules! id {
         impl From<&str> for $name {
             fn from(id: &str) -> Self {
                 Self(id.to_owned())
+            }
+        }
+
+        impl FromStr for $name {
+            type Err = Infallible;
+
+            fn from_str(id: &str) -> Result<Self, Infallible> {
+                Ok(id.into())
             }
         }
 
@@ -78,19 +122,17 @@ id! {
     VolumeBackupId
 }
 
-impl VolumeDetails {
-    /// Returns the typed form of [`id`](Self::id).
+impl VolumeId {
+    /// Creates the id of a deployment's volume.
     #[must_use]
-    pub fn volume_id(&self) -> VolumeId {
-        VolumeId(self.id.clone())
+    pub fn new(deployment: &DeploymentName, key: &str) -> Self {
+        Self(format!("{deployment}/{key}"))
     }
-}
 
-impl VolumeRef {
-    /// Returns the typed form of [`id`](Self::id).
+    /// Returns the name of the volume within its deployment, such as `data` or `./data`.
     #[must_use]
-    pub fn volume_id(&self) -> VolumeId {
-        VolumeId(self.id.clone())
+    pub fn key(&self) -> &str {
+        self.0.split_once('/').map_or("", |(_deployment, key)| key)
     }
 }
 
@@ -99,14 +141,6 @@ impl VolumeBackup {
     #[must_use]
     pub fn backup_id(&self) -> VolumeBackupId {
         VolumeBackupId(self.id.clone())
-    }
-}
-
-impl VolumeCopy {
-    /// Returns the typed form of [`id`](Self::id).
-    #[must_use]
-    pub fn copy_id(&self) -> CopyId {
-        CopyId(self.id.clone())
     }
 }
 

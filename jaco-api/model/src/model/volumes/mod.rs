@@ -87,7 +87,7 @@ pub struct VolumeUser {
 #[non_exhaustive]
 pub struct VolumeDetails {
     /// The name that people know: `shop/data`, `shop/./data`, or `shop/db.1:/var/lib/data` for an anonymous volume.
-    pub id: String,
+    pub id: ids::VolumeId,
     /// Its owner, its node and its name there. The name of a host path is `<node>:<path>`.
     #[serde(flatten)]
     pub summary: VolumeSummary,
@@ -122,7 +122,7 @@ impl VolumeDetails {
             writes: true,
         };
         Self {
-            id: format!("{deployment}/{key}"),
+            id: ids::VolumeId::new(deployment, key),
             kind: VolumeKind::Named,
             origin: if summary.external { VolumeOrigin::External } else { VolumeOrigin::Created },
             state: match &summary {

@@ -8,7 +8,7 @@ use super::standby::StandbyStatus;
 use super::{
     backup::VolumeBackup, copy_policy::CopyConsistency, lineage::Lineages, volume_location,
 };
-use crate::model::{DeploymentName, Digest, Identity, NodeName, Span, Timestamp};
+use crate::model::{CopyId, DeploymentName, Digest, Identity, NodeName, Span, Timestamp, VolumeId};
 
 /// Prefix of the engine volumes that have replaced a directory of a host.
 pub const PATH_VOLUME_PREFIX: &str = "jaco-path_";
@@ -139,7 +139,7 @@ named_enum! {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumeRef {
     /// The name that people know, such as `shop/data`.
-    pub id: String,
+    pub id: VolumeId,
     /// The name in revisions: an engine name, or `<node>:<path>`.
     pub name: String,
     /// Its owner.
@@ -175,9 +175,9 @@ pub struct VolumeTransfer {
     /// The volume that a clone or an import replaces; the first one if there are several.
     pub destination: Option<VolumeRef>,
     /// The copy that a clone reads instead of the volume, or that a restore turns into volumes.
-    pub source_copy: Option<String>,
+    pub source_copy: Option<CopyId>,
     /// The copy that it writes.
-    pub copy: String,
+    pub copy: CopyId,
     /// The treatment of the source's writers.
     pub consistency: CopyConsistency,
     /// The services that it restarts on new data, as `deployment/service`.
@@ -278,7 +278,7 @@ impl VolumeTransfer {
             volumes,
             destination: None,
             source_copy: None,
-            copy,
+            copy: copy.into(),
             consistency: CopyConsistency::Stop,
             services: Vec::new(),
             step: 0,
@@ -343,7 +343,7 @@ impl VolumeTransfer {
 #[non_exhaustive]
 pub struct VolumeCopy {
     /// Its identifier.
-    pub id: String,
+    pub id: CopyId,
     /// The reason why it exists.
     pub role: CopyRole,
     /// The node that stores it.
@@ -392,9 +392,14 @@ pub struct VolumeCopy {
 impl VolumeCopy {
     /// Creates an incomplete copy.
     #[must_use]
-    pub fn new(id: &str, role: CopyRole, node: &NodeName, volumes: &[VolumeRef]) -> Self {
+    pub fn new(
+        id: impl Into<CopyId>,
+        role: CopyRole,
+        node: &NodeName,
+        volumes: &[VolumeRef],
+    ) -> Self {
         Self {
-            id: id.to_owned(),
+            id: id.into(),
             role,
             node: node.clone(),
             volumes: volumes.to_vec(),

@@ -183,7 +183,7 @@ pub(super) fn warn_about_writers(
     let name = writer.map_or_else(|| "another deployment".to_owned(), ToString::to_string);
     let volume = state
         .volume_record(data, node)
-        .map_or_else(|| data.to_owned(), |record| state.volume_id(record));
+        .map_or_else(|| data.to_owned(), |record| state.volume_id(record).into());
     let message = format!("{name} is running and writes to {volume}, which the task mounts too");
     if is_second_copy && writer.is_some_and(|id| is_same(id)) {
         let hint =

@@ -47,7 +47,11 @@ fn find_volume(world: &mut World, volume: &str, owner: &str, is_external: bool) 
 
 fn volume_of(deployment: &str) -> VolumeRef {
     let id = format!("{deployment}/data");
-    VolumeRef { id, name: format!("jaco_{deployment}_data"), deployment: name(deployment) }
+    VolumeRef {
+        id: id.into(),
+        name: format!("jaco_{deployment}_data"),
+        deployment: name(deployment),
+    }
 }
 
 #[test]

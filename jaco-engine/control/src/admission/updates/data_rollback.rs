@@ -130,7 +130,7 @@ fn note_set_aside(state: &State, transfer: &Transfer, places: &mut BTreeMap<Stri
         };
         // A global service has this volume on several nodes.
         places
-            .entry(volume.id.clone())
+            .entry(volume.id.to_string())
             .and_modify(|own| *own = format!("{own}, {place}"))
             .or_insert(place);
     }

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use jaco_model::{
     error::{ApiError, ErrorSubcode},
-    model::{Lineage, Timestamp, VolumeBackup},
+    model::{Lineage, Timestamp, VolumeBackup, VolumeId},
 };
 use jaco_state::state::State;
 
@@ -171,7 +171,7 @@ pub(crate) fn find_current_data(state: &State, name: &str) -> Option<Lineage> {
 pub(crate) fn list_last_backed_up(
     own: &[VolumeBackup],
     others: &[VolumeBackup],
-) -> BTreeSet<String> {
+) -> BTreeSet<VolumeId> {
     let mut ids = BTreeSet::new();
     for backup in own {
         for volume in backup.volumes.iter().map(|stored| &stored.volume) {

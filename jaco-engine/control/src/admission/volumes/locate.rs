@@ -255,7 +255,7 @@ impl StorageChoice<'_> {
             format!("`jaco volume undelete {id}` brings it back from the trash")
         } else if let Some(copy) = copies().find(|copy| copy.is_listed()) {
             format!("`jaco volume restore {id} --copy {}` brings it back", copy.id)
-        } else if self.facts.backed_up.contains(id) {
+        } else if self.facts.backed_up.contains(id.as_str()) {
             format!("`jaco volume restore {id}` brings its last backup back")
         } else {
             return;

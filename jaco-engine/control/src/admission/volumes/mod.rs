@@ -38,6 +38,7 @@ use jaco_model::{
     error::ApiError,
     model::{
         DeploymentDefinition, DeploymentName, Digest, Feature, Hazard, Mount, NodeId, ServiceName,
+        VolumeId,
     },
 };
 use jaco_state::{
@@ -57,7 +58,7 @@ pub(crate) struct StorageFacts {
     /// The sent files that the caller may name; `None` if it may name any.
     pub(crate) sent_files: Option<BTreeSet<Digest>>,
     /// The ids of the deployment's volumes that have backups, if the apply may create volumes.
-    pub(crate) backed_up: BTreeSet<String>,
+    pub(crate) backed_up: BTreeSet<VolumeId>,
     /// The name of the project in Docker Compose, in the form of a deployment's name; empty if it is unknown.
     pub(crate) compose_project: String,
     /// True if the deployment has its name only from a directory.

@@ -3,7 +3,7 @@
 
 use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
-    model::{NodeName, VolumeCopy, VolumeRef},
+    model::{CopyId, NodeName, VolumeCopy, VolumeRef},
 };
 use jaco_state::{
     scheduler::transfers::{refuse_new_target, refuse_target},
@@ -21,11 +21,12 @@ impl<'a> TransferPlanner<'a> {
     pub(crate) fn plan_undelete(
         &self,
         id: &str,
-        copy: Option<&str>,
+        copy: Option<&CopyId>,
     ) -> Result<PlannedTransfer, ApiError> {
         require_lineages(self.state, "keep deleted volumes in a trash")?;
         let mut trash = list_trash(self.state, self.who);
-        trash.retain(|own| own.find_volume(id).is_some() && copy.is_none_or(|copy| copy == own.id));
+        trash
+            .retain(|own| own.find_volume(id).is_some() && copy.is_none_or(|copy| *copy == own.id));
 
         trash.sort_by_key(|own| own.was_in_use);
         let Some(newest) = trash.pop() else {
@@ -51,7 +52,7 @@ impl<'a> TransferPlanner<'a> {
     }
 
     /// Plans to turn a volume in a copy into the volume, together with those that belong to it.
-    pub(crate) fn plan_reinstatement(&self, id: &str, copy: &str) -> Result<Transfer, ApiError> {
+    pub(crate) fn plan_reinstatement(&self, id: &str, copy: &CopyId) -> Result<Transfer, ApiError> {
         let state = self.state;
         require_lineages(state, "restore copies")?;
         let (copy, named) = find_copied(state, self.who, copy, id)?;

@@ -143,7 +143,7 @@ impl<'a> TransferPlanner<'a> {
         let mut requested = None;
         for own in stored {
             let current = match destination {
-                Some(other) if other != own.volume.id => self.find_destination(other, nearest)?,
+                Some(other) if own.volume.id != other => self.find_destination(other, nearest)?,
                 _ => self.find_successor(&own.volume, nearest)?,
             };
             if requested.as_ref().is_none_or(|first| self.is_restored_with(&current, first)) {

@@ -5,8 +5,9 @@ use std::num::NonZeroU32;
 use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
-        CopyRole, DeletionCause, DeploymentName, Feature, Node, NodeName, Principal, VolumeCopy,
-        VolumeKind, VolumeName, VolumeRef, VolumeSpec, key_of_directory, shares_data,
+        CopyId, CopyRole, DeletionCause, DeploymentName, Feature, Node, NodeName, Principal,
+        VolumeCopy, VolumeId, VolumeKind, VolumeName, VolumeRef, VolumeSpec, key_of_directory,
+        shares_data,
     },
 };
 use jaco_state::{
@@ -55,7 +56,7 @@ pub(crate) fn permit_volumes<'a>(
 pub(crate) fn find_copied<'a>(
     state: &'a State,
     who: &Principal,
-    copy: &str,
+    copy: &CopyId,
     volume: &str,
 ) -> Result<(&'a VolumeCopy, &'a VolumeRef), ApiError> {
     let unknown = || {
@@ -108,11 +109,6 @@ pub(crate) fn remove_copy(
         )
         .with("hint", "remove a copy by its ID, which `jaco volume copies` shows")),
     }
-}
-
-/// Returns the name of a volume within its deployment.
-fn find_key(volume: &VolumeRef) -> &str {
-    volume.id.split_once('/').map_or("", |(_deployment, key)| key)
 }
 
 /// The option of a request that selects a volume's node, if several nodes have the volume.
@@ -348,7 +344,7 @@ impl<'a> TransferPlanner<'a> {
     fn find_cloned_copy(
         &self,
         id: &str,
-        copy: &str,
+        copy: &CopyId,
     ) -> Result<(&'a VolumeCopy, &'a VolumeRef), ApiError> {
         let (copy, volume) = find_copied(self.state, self.who, copy, id)?;
         if let Some(from) = self.from
@@ -368,7 +364,7 @@ impl<'a> TransferPlanner<'a> {
     pub(crate) fn plan_clone(
         &self,
         id: &str,
-        copy: Option<&str>,
+        copy: Option<&CopyId>,
         destination: &str,
     ) -> Result<Transfer, ApiError> {
         let copied = copy.map(|copy| self.find_cloned_copy(id, copy)).transpose()?;
@@ -442,7 +438,7 @@ impl<'a> TransferPlanner<'a> {
     ) {
         let state = self.state;
         let Some(first) = transfer.filled_volumes().first().cloned() else { return };
-        let keeps_key = find_key(&first) == find_key(&transfer.volumes[0]);
+        let keeps_key = first.id.key() == transfer.volumes[0].id.key();
         if !keeps_key || !state.supports(Feature::DataLineage) {
             return;
         }
@@ -451,7 +447,7 @@ impl<'a> TransferPlanner<'a> {
         let planner = TransferPlanner { to, ..*self };
         let mut destinations = vec![first.clone()];
         for companion in self.list_companions(transfer) {
-            let id = format!("{}/{}", first.deployment, find_key(&companion));
+            let id = VolumeId::new(&first.deployment, companion.id.key());
             let import = permit_volumes(state, self.who, [&companion])
                 .and_then(|()| planner.plan_import(&id, &transfer.to, None));
             match import {
@@ -546,6 +542,6 @@ impl<'a> TransferPlanner<'a> {
         if is_taken {
             return None;
         }
-        Some((VolumeRef { id: id.to_owned(), name, deployment }, node.name.clone()))
+        Some((VolumeRef { id: id.into(), name, deployment }, node.name.clone()))
     }
 }

@@ -10,7 +10,7 @@ use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
         BackupChange, BackupTarget, DeploymentName, Feature, Node, Principal, VolumeBackup,
-        VolumeBackupList,
+        VolumeBackupList, VolumeId,
     },
     pb,
 };
@@ -122,7 +122,7 @@ pub(in crate::rpc) async fn list_backed_up(
     state: &State,
     who: &Principal,
     deployment: &DeploymentName,
-) -> BTreeSet<String> {
+) -> BTreeSet<VolumeId> {
     // Nothing is backed up without a recovery key.
     if state.backup_settings().recipients.is_empty() {
         return BTreeSet::new();
@@ -272,7 +272,7 @@ pub(in crate::rpc) async fn refuse_departure(
     let query = BackupListQuery { deployments: Vec::new(), in_bucket: false };
     let statuses =
         state.backup_statuses().filter(|status| status.node.as_ref() == Some(&node.name));
-    let mut ids: BTreeSet<String> = statuses.map(|status| status.volume.id.clone()).collect();
+    let mut ids: BTreeSet<VolumeId> = statuses.map(|status| status.volume.id.clone()).collect();
 
     // The repositories know more: the backups of deleted volumes, and directories that nodes share.
     if state.supports(Feature::VolumeTransfers)

@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
-    model::{Node, TransferKind},
+    model::{CopyId, Node, TransferKind},
     pb,
 };
 use jaco_state::state::{Transfer, TransferOperation, VolumeRecord};
@@ -43,12 +43,13 @@ impl TransferService {
             (None, _) => return Err(refuse_volumes()),
         };
 
+        let copy = request.copy.as_deref().map(CopyId::from);
         let mut planned = match kind {
             TransferKind::Move => {
                 let record = planner.find(id, NodeOption::From)?;
                 return Ok(vec![self.plan_move(planner, record).await?.into()]);
             }
-            TransferKind::Restore => match request.copy.as_deref() {
+            TransferKind::Restore => match copy.as_ref() {
                 copy if request.trash => planner.plan_undelete(id, copy)?,
                 Some(copy) => planner.plan_reinstatement(id, copy)?.into(),
                 None => return Ok(vec![self.plan_restore(planner, id, request).await?]),
@@ -72,7 +73,7 @@ impl TransferService {
             }
             TransferKind::Clone => {
                 let destination = request.destination.as_deref().ok_or_else(refuse_volumes)?;
-                let clone = planner.plan_clone(id, request.copy.as_deref(), destination)?;
+                let clone = planner.plan_clone(id, copy.as_ref(), destination)?;
                 let mut clone = PlannedTransfer::from(clone);
                 if !request.only {
                     planner.extend_clone(&mut clone);

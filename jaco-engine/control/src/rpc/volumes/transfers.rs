@@ -161,7 +161,7 @@ impl VolumeTransfers for TransferService {
         let who = caller(&request)?;
         let request = request.into_inner();
         let (membership, state) = self.0.state()?;
-        let (copy, volume) = find_copied(&state, &who, &request.copy, &request.volume)?;
+        let (copy, volume) = find_copied(&state, &who, &request.copy.into(), &request.volume)?;
         audit_download(&membership, &who, volume, ("copy", &copy.id)).await?;
 
         let holder = reach_volume_data(&self.0, &copy.node)?;

@@ -197,7 +197,7 @@ fn the_last_pass_follows_the_origin_and_the_consistency() {
         let mut row = row_in(kind, Copying);
         row.consistency = consistency;
         if let TransferOperation::Clone { source_copy: read, .. } = &mut row.operation {
-            *read = source_copy.map(str::to_owned);
+            *read = source_copy.map(Into::into);
         }
 
         let TransferStep::Send(plan) = decide(&row, Source) else { panic!("{kind} sends nothing") };

@@ -10,8 +10,8 @@ use std::{
 };
 
 use jaco_model::model::{
-    CopyRole, DeletionCause, DeploymentName, Digest, Feature, NodeName, Timestamp, VolumeCopy,
-    VolumeRef, transferred_volume_name,
+    CopyId, CopyRole, DeletionCause, DeploymentName, Digest, Feature, NodeName, Timestamp,
+    VolumeCopy, VolumeId, VolumeRef, transferred_volume_name,
 };
 use jaco_state::{
     command::{Command, ReportStore},
@@ -56,22 +56,24 @@ enum Verdict<'a> {
 /// Decides about the directory with this name. Pure.
 fn judge<'a>(state: &'a State, node: &NodeName, name: &str) -> Verdict<'a> {
     if let Some(copy) = name.strip_suffix(CACHE_SUFFIX) {
-        return if state.copy(copy).is_some() {
+        return if state.copy(&copy.into()).is_some() {
             Verdict::Keep
         } else {
             Verdict::Delete(Permit::NoData)
         };
     }
-    if let Some(copy) = state.copy(name).filter(|copy| copy.node == *node) {
+
+    let id = CopyId::from(name);
+    if let Some(copy) = state.copy(&id).filter(|copy| copy.node == *node) {
         return Verdict::Describe(copy);
     }
-    if let Some(tombstone) = state.tombstones_on(node).find(|row| row.directory == name) {
+    if let Some(tombstone) = state.tombstones_on(node).find(|row| row.directory == id) {
         return Verdict::Delete(Permit::Tombstone(tombstone.cause));
     }
 
     // The data that is being set aside gets its row only afterwards.
     let is_of_transfer = state.transfer(name).is_some_and(|transfer| !transfer.has_ended());
-    if is_of_transfer || state.volumes_bound_for(name).next().is_some() {
+    if is_of_transfer || state.volumes_bound_for(&id).next().is_some() {
         return Verdict::Keep;
     }
     if state.supports(Feature::DataLineage) {
@@ -112,7 +114,7 @@ impl Sweep<'_> {
             Verdict::Keep => {}
             Verdict::Delete(Permit::OlderMembers) if self.may_predate_restore(directory) => {}
             Verdict::Delete(permit) => delete(directory, permit)?,
-            Verdict::Unknown => self.report_unknown(directory, name)?,
+            Verdict::Unknown => self.report_unknown(directory, name.into())?,
         }
         Ok(())
     }
@@ -124,7 +126,7 @@ impl Sweep<'_> {
             && modified.is_ok_and(|at| at < restored_at.to_system_time())
     }
 
-    fn report_unknown(&mut self, directory: &Path, mut id: String) -> Result<(), CopyError> {
+    fn report_unknown(&mut self, directory: &Path, mut id: CopyId) -> Result<(), CopyError> {
         // Opening it finishes an interrupted update, and fails while a transfer still has it open.
         let is_complete = Mirror::open(directory)?.root("").is_ok();
         let roots = list_roots_with_files(directory)?;
@@ -139,13 +141,13 @@ impl Sweep<'_> {
 
         // Both nodes of a transfer name a directory after it.
         if self.state.copy(&id).is_some() {
-            id = Digest::of(format!("{id} {}", self.report.node).as_bytes()).short();
-            jaco_durable::rename(directory, &directory.with_file_name(&id))?;
+            id = Digest::of(format!("{id} {}", self.report.node).as_bytes()).short().into();
+            jaco_durable::rename(directory, &directory.with_file_name(id.as_str()))?;
         }
         copy.id = id;
 
         let volumes = VolumeRef::join(&copy.volumes);
-        tracing::warn!(copy = copy.id, volumes, "found a copy that the cluster does not know");
+        tracing::warn!(copy = %copy.id, volumes, "found a copy that the cluster does not know");
         self.report.found.push(copy);
         Ok(())
     }
@@ -217,7 +219,7 @@ fn guess_volume(state: &State, name: &str) -> VolumeRef {
     let named = parts.and_then(|(owner, key)| Some((DeploymentName::new(owner).ok()?, key)));
     let (deployment, key) = named
         .unwrap_or_else(|| (DeploymentName::new(UNKNOWN_OWNER).expect("it is a valid name"), name));
-    VolumeRef { id: format!("{deployment}/{key}"), name: name.to_owned(), deployment }
+    VolumeRef { id: VolumeId::new(&deployment, key), name: name.to_owned(), deployment }
 }
 
 fn list_directories(store: &Path) -> io::Result<Vec<PathBuf>> {
@@ -251,7 +253,9 @@ impl NodeTransfers {
                 let sweep = Sweep { state: &states.newest(), now, report };
                 let (mut report, failures) = sweep.run(&directories);
 
-                report.deleted.retain(|name| store.join(name).try_exists().is_ok_and(|is| !is));
+                report
+                    .deleted
+                    .retain(|name| store.join(name.as_str()).try_exists().is_ok_and(|is| !is));
                 if !report.deleted.is_empty() {
                     // A daemon that was killed may have deleted them without a flush, and the
                     // report ends their tombstones.

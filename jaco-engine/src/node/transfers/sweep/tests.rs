@@ -48,7 +48,7 @@ impl Store {
     }
 
     fn remove_row(&mut self, id: &str) {
-        let removal = RemoveCopy::new(id.to_owned(), DeletionCause::Temporary);
+        let removal = RemoveCopy::new(id.into(), DeletionCause::Temporary);
         assert_eq!(self.world.command(Command::RemoveCopy(removal)), Outcome::Done);
     }
 
@@ -95,7 +95,7 @@ fn an_unknown_directory_is_reported_if_it_has_a_file_and_deleted_if_not() {
 #[test]
 fn a_found_copy_keeps_its_volumes_and_stays_diverged_but_loses_any_other_role() {
     let volume =
-        VolumeRef { id: "blog/db".to_owned(), name: VOLUME.to_owned(), deployment: name("blog") };
+        VolumeRef { id: "blog/db".into(), name: VOLUME.to_owned(), deployment: name("blog") };
     for (described, reported) in
         [(CopyRole::Diverged, CopyRole::Diverged), (CopyRole::Trash, CopyRole::Previous)]
     {
@@ -117,7 +117,16 @@ fn a_directory_with_the_id_of_another_nodes_copy_gets_an_id_of_its_own() {
 
     let [copy] = store.sweep().try_into().unwrap();
     assert_ne!(copy.id, "transfer");
-    assert!(store.directory.path().join(copy.id).join("data").join(VOLUME).join("rows").exists());
+    assert!(
+        store
+            .directory
+            .path()
+            .join(copy.id.as_str())
+            .join("data")
+            .join(VOLUME)
+            .join("rows")
+            .exists()
+    );
 }
 
 #[test]

@@ -89,7 +89,7 @@ pub(super) fn assign_volumes(
             && !state.own_policy(&record.volume.deployment, &record.volume.name).is_disposable
     };
     for record in records.filter(is_required) {
-        assigned.recorded.insert(record.location(), state.volume_id(record));
+        assigned.recorded.insert(record.location(), state.volume_id(record).into());
         if record.is_marked {
             assigned.lineages.insert(record.location(), record.data_lineage().id);
         }

@@ -213,7 +213,7 @@ fn commands() -> Vec<Command> {
         crate::command::UpdateMonitoring::Resolve("node/a".to_owned()).into(),
         crate::command::UpdateMode::Maintain(name("shop"), Some(Vec::new())).into(),
         Command::RemoveCopy(crate::command::RemoveCopy {
-            id: "c".to_owned(),
+            id: "c".into(),
             cause: jaco_model::model::DeletionCause::Expired,
             witness: Some(NodeId(3)),
         }),
@@ -227,7 +227,7 @@ fn commands() -> Vec<Command> {
             }],
         }),
         Command::ReportStore(crate::command::ReportStore {
-            vanished: vec!["c2".to_owned()],
+            vanished: vec!["c2".into()],
             vanished_repositories: vec!["/backups/shop".to_owned()],
             node: name("node-1"),
             deleted: vec!["c".into()],
@@ -257,7 +257,7 @@ fn commands() -> Vec<Command> {
             backups: vec![Default::default()],
         }),
         Command::ReportStandby(crate::command::ReportStandby {
-            copy: "5f2c01d9a7e3".to_owned(),
+            copy: "5f2c01d9a7e3".into(),
             node: name("b"),
             report: crate::command::StandbyReport::Stopping(jaco_model::model::StopCause::Shutdown),
         }),

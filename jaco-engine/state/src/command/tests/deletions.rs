@@ -24,7 +24,7 @@ const VOLUME: &str = "jaco_shop_data";
 
 fn add_copy(world: &mut World, id: &str, role: CopyRole, node: &str, expiry: Option<Timestamp>) {
     let volume =
-        VolumeRef { id: "shop/data".to_owned(), name: VOLUME.to_owned(), deployment: name("shop") };
+        VolumeRef { id: "shop/data".into(), name: VOLUME.to_owned(), deployment: name("shop") };
     let mut copy = VolumeCopy::new(id, role, &name(node), &[volume]);
     copy.expires_at = expiry;
 
@@ -79,9 +79,9 @@ fn a_node_that_has_decided_on_an_older_state_cannot_delete_a_last_copy() {
     ] {
         let mut world = World::new(&["a"]);
         add_copy(&mut world, "old", role, "a", expiry);
-        world.command(Command::RemoveCopy(RemoveCopy::new("old".to_owned(), cause)));
+        world.command(Command::RemoveCopy(RemoveCopy::new("old".into(), cause)));
 
-        let left = world.state().copy("old").map(|copy| copy.role);
+        let left = world.state().copy(&"old".into()).map(|copy| copy.role);
         assert_eq!(left, role_afterwards, "{role} with the expiry {expiry:?}, {cause}");
     }
 }
@@ -96,7 +96,7 @@ fn a_full_disk_costs_only_its_own_oldest_trash_and_one_at_a_time() {
     let find = |world: &World| find_oldest_trash(world.state(), &name("a")).map(|c| c.id.clone());
     assert_eq!(find(&world).unwrap(), "older");
 
-    let removal = RemoveCopy::new("older".to_owned(), DeletionCause::OutOfSpace);
+    let removal = RemoveCopy::new("older".into(), DeletionCause::OutOfSpace);
     world.command(Command::RemoveCopy(removal));
     assert_eq!(find(&world), None, "the first deletion may free enough");
 }
@@ -174,11 +174,11 @@ fn a_node_removes_only_its_own_deleted_volumes_that_nothing_uses() {
 fn the_trash_waits_for_a_volume_that_is_being_installed() {
     let mut rows = VolumeRows::new();
     for key in ["data", "wal"] {
-        rows.put_deleted(key, |record| record.disposal.trash = Some(key.to_owned()));
+        rows.put_deleted(key, |record| record.disposal.trash = Some(key.into()));
     }
     let restore = TransferOperation::Restore(RestoreOperation::default());
     rows.put_transfer(restore, "new", |transfer| transfer.phase = TransferPhase::Installing);
-    assert_eq!(trash_to_fill(&rows.state, SOURCE), ["wal"].into());
+    assert_eq!(Vec::from_iter(trash_to_fill(&rows.state, SOURCE)), ["wal"]);
 }
 
 #[test]
@@ -186,17 +186,17 @@ fn a_tombstone_lasts_until_its_node_has_reported_or_left() {
     let mut world = World::new(&["a", "b", "c"]);
     for node in ["b", "c"] {
         add_copy(&mut world, node, CopyRole::Trash, node, None);
-        world.command(Command::RemoveCopy(RemoveCopy::new(node.to_owned(), DeletionCause::Purged)));
+        world.command(Command::RemoveCopy(RemoveCopy::new(node.into(), DeletionCause::Purged)));
     }
     assert_eq!(world.state().tombstones.len(), 2);
 
-    let report = ReportStore { deleted: vec!["b".to_owned()], ..ReportStore::new(name("b")) };
+    let report = ReportStore { deleted: vec!["b".into()], ..ReportStore::new(name("b")) };
     world.command(Command::ReportStore(report));
     world.node_availability("c", Availability::Leaving, true);
     world.remove_node("c");
 
     // A host that joins again under this name must keep its data.
     let mut rows = VolumeRows::from_world(&world);
-    rows.change(|tx| tx.put_tombstone(&name("c"), "late", DeletionCause::Purged));
+    rows.change(|tx| tx.put_tombstone(&name("c"), &"late".into(), DeletionCause::Purged));
     assert_eq!(rows.state.tombstones.len(), 0);
 }

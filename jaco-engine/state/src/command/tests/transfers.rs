@@ -121,7 +121,8 @@ impl TransferFixture {
             Import => transfer.destination = Some(volume),
             Clone => {
                 let id = "drill/data".to_owned();
-                let destination = VolumeRef { id, name: "drill".into(), deployment: name("drill") };
+                let destination =
+                    VolumeRef { id: id.into(), name: "drill".into(), deployment: name("drill") };
                 transfer.destination = Some(destination);
             }
             Failover => transfer.copy = self.list_copies()[0].id.clone(),

@@ -99,7 +99,7 @@ pub(super) fn record_result(tx: &mut Transaction<'_>, name: &DeploymentName, end
     if ended.has_succeeded() {
         forget_restored(tx, name, ended);
         // The writes since the safety point exist nowhere else.
-        if let Some(replaced) = tx.view().copy(&ended.id).cloned() {
+        if let Some(replaced) = tx.view().copy(&ended.previous_data()).cloned() {
             let reason = format!("set aside by the rollback to revision {}", open.revision);
             leftovers::keep_for_good(tx, replaced, &reason);
         }

@@ -38,7 +38,7 @@ impl RecordBackupChange {
         for volume in self.backup.volumes.iter().map(|stored| &stored.volume) {
             let facts = payload([
                 ("deployment", volume.deployment.to_string()),
-                ("volume", volume.id.clone()),
+                ("volume", volume.id.to_string()),
                 ("backup", self.backup.id.clone()),
             ]);
             tx.audit(audit_type.clone(), facts);

@@ -3,8 +3,8 @@
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
-        AuditType, CopyRole, Digest, Lineage, NodeId, NodeName, VolumeBackupStatus, VolumeCopy,
-        VolumeRef,
+        AuditType, CopyId, CopyRole, Digest, Lineage, NodeId, NodeName, VolumeBackupStatus,
+        VolumeCopy, VolumeRef,
     },
     pb,
 };
@@ -46,11 +46,11 @@ pub struct ReportStore {
     /// The node.
     pub node: NodeName,
     /// The directories with a tombstone that are gone.
-    pub deleted: Vec<String>,
+    pub deleted: Vec<CopyId>,
     /// The copies that the state lacks, or whose last update it has missed.
     pub found: Vec<VolumeCopy>,
     /// The ids of the copies whose files are gone.
-    pub vanished: Vec<String>,
+    pub vanished: Vec<CopyId>,
     /// The paths of the repositories on its own disk whose backups are gone.
     pub vanished_repositories: Vec<String>,
 }
@@ -109,7 +109,7 @@ fn resume_if_returned(tx: &mut Transaction<'_>, record: VolumeRecord) {
 
     let facts = payload([
         ("deployment", record.volume.deployment.to_string()),
-        ("volume", state.volume_id(&record)),
+        ("volume", state.volume_id(&record).into()),
         ("node", state.node_name(record.volume.node).to_string()),
     ]);
     tx.audit(AuditType::VolumeAdopt, facts);
@@ -153,8 +153,8 @@ impl ReportStore {
             for VolumeRef { id, deployment, .. } in &copy.volumes {
                 let facts = payload([
                     ("deployment", deployment.to_string()),
-                    ("volume", id.clone()),
-                    ("copy", copy.id.clone()),
+                    ("volume", id.to_string()),
+                    ("copy", copy.id.to_string()),
                     ("node", self.node.to_string()),
                 ]);
                 tx.audit(AuditType::VolumeCopyFound, facts);
@@ -187,7 +187,7 @@ impl ReportStore {
     }
 
     /// Forgets a copy without a tombstone, so that whatever is left of it is found again.
-    fn forget_vanished(&self, tx: &mut Transaction<'_>, id: &str) {
+    fn forget_vanished(&self, tx: &mut Transaction<'_>, id: &CopyId) {
         let state = tx.view().clone();
         let Some(copy) = state.copy(id).filter(|copy| copy.node == self.node) else { return };
         if state.is_copy_in_use(copy) {
@@ -197,13 +197,13 @@ impl ReportStore {
         for volume in &copy.volumes {
             let facts = payload([
                 ("deployment", volume.deployment.to_string()),
-                ("volume", volume.id.clone()),
-                ("copy", id.to_owned()),
+                ("volume", volume.id.to_string()),
+                ("copy", id.to_string()),
                 ("reason", "vanished".to_owned()),
             ]);
             tx.audit(AuditType::VolumeCopyRemove, facts);
         }
-        tx.forget_copies(|other| other.id == id);
+        tx.forget_copies(|other| other.id == *id);
         if copy.role != CopyRole::Standing {
             return;
         }
@@ -211,7 +211,7 @@ impl ReportStore {
         // An empty successor shows the loss until the next update has filled it. The index keeps
         // its id apart from that of a real copy, if the same backup of the cluster is restored twice.
         let successor = Digest::of(format!("successor {id} {}", state.index()).as_bytes()).short();
-        let mut successor = VolumeCopy::new(&successor, copy.role, &copy.node, &copy.volumes);
+        let mut successor = VolumeCopy::new(successor, copy.role, &copy.node, &copy.volumes);
         successor.lineages = copy.lineages.clone();
         successor.attempted_at = tx.at();
         successor.reason = Some(format!("its files on {} are gone", copy.node));
@@ -249,17 +249,17 @@ impl Row for ReportStore {
     fn write(&self) -> pb::ReportStore {
         pb::ReportStore {
             node: self.node.to_string(),
-            deleted: self.deleted.clone(),
+            deleted: self.deleted.iter().map(ToString::to_string).collect(),
             found: self.found.iter().map(Row::write).collect(),
-            vanished: self.vanished.clone(),
+            vanished: self.vanished.iter().map(ToString::to_string).collect(),
             vanished_repositories: self.vanished_repositories.clone(),
         }
     }
     fn read(m: pb::ReportStore) -> Result<Self, InvalidMessage> {
         Ok(Self {
             node: parse("node", &m.node)?,
-            deleted: m.deleted,
-            vanished: m.vanished,
+            deleted: m.deleted.into_iter().map(Into::into).collect(),
+            vanished: m.vanished.into_iter().map(Into::into).collect(),
             vanished_repositories: m.vanished_repositories,
             found: m.found.into_iter().map(Row::read).collect::<Result<_, _>>()?,
         })

@@ -271,7 +271,7 @@ impl ForgetVolume {
             .map(|s| s.volume.clone())
         {
             tx.stop_awaiting_restore(|volume| volume.name == self.name);
-            let facts = payload([("deployment", deployment.to_string()), ("volume", id)]);
+            let facts = payload([("deployment", deployment.to_string()), ("volume", id.into())]);
             tx.audit(AuditType::VolumeForget, facts);
             return Ok(Outcome::Done);
         }
@@ -327,7 +327,7 @@ pub(super) fn check_node(state: &State, node: NodeId) -> Result<(), Rejection> {
 fn audit(tx: &mut Transaction<'_>, record: &VolumeRecord, audit_type: AuditType) {
     let facts = payload([
         ("deployment", record.volume.deployment.to_string()),
-        ("volume", tx.view().volume_id(record)),
+        ("volume", tx.view().volume_id(record).into()),
         ("node", tx.view().node_name(record.volume.node).to_string()),
     ]);
     tx.audit(audit_type, facts);

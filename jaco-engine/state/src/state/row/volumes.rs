@@ -50,7 +50,7 @@ impl Row for VolumeRecord {
             condition: self.condition.write(),
             deleted_by: self.disposal.deleted_by.as_ref().map(ToString::to_string),
             purged: self.disposal.is_purged,
-            trash: self.disposal.trash.clone(),
+            trash: self.disposal.trash.clone().map(Into::into),
             provisional: self.is_provisional,
         }
     }
@@ -78,7 +78,7 @@ impl Row for VolumeRecord {
                     .map(|identity| parse("deleted_by", &identity))
                     .transpose()?,
                 is_purged: m.purged,
-                trash: m.trash,
+                trash: m.trash.map(Into::into),
             },
         })
     }
@@ -112,14 +112,14 @@ impl Row for Tombstone {
     fn write(&self) -> pb::TombstoneRow {
         pb::TombstoneRow {
             node: self.node.to_string(),
-            directory: self.directory.clone(),
+            directory: self.directory.to_string(),
             cause: self.cause.to_string(),
         }
     }
     fn read(m: pb::TombstoneRow) -> Result<Self, InvalidMessage> {
         Ok(Self {
             node: parse("node", &m.node)?,
-            directory: m.directory,
+            directory: m.directory.into(),
             cause: parse("cause", &m.cause)?,
         })
     }

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use jaco_model::model::{DeletionCause, Feature, NodeName, VolumeCopy};
+use jaco_model::model::{CopyId, DeletionCause, Feature, NodeName, VolumeCopy};
 
 use super::Transaction;
 use crate::state::Tombstone;
@@ -16,7 +16,7 @@ impl Transaction<'_> {
     }
 
     /// Changes a copy, if it exists.
-    pub(crate) fn edit_copy(&mut self, id: &str, edit: impl FnOnce(&mut VolumeCopy)) {
+    pub(crate) fn edit_copy(&mut self, id: &CopyId, edit: impl FnOnce(&mut VolumeCopy)) {
         if let Some(mut copy) = self.state.copy(id).cloned() {
             edit(&mut copy);
             self.put_copy(copy);
@@ -29,23 +29,28 @@ impl Transaction<'_> {
     }
 
     /// Removes a copy, and tells its node to delete the data.
-    pub(crate) fn discard_copy(&mut self, id: &str, cause: DeletionCause) {
-        if let Some(copy) = self.state.copies.remove(&id.to_owned()) {
+    pub(crate) fn discard_copy(&mut self, id: &CopyId, cause: DeletionCause) {
+        if let Some(copy) = self.state.copies.remove(id) {
             self.put_tombstone(&copy.node, id, cause);
         }
     }
 
     /// Tells a node to delete a directory of its copies. While there are older members, nodes
     /// delete whatever has no row instead.
-    pub(crate) fn put_tombstone(&mut self, node: &NodeName, directory: &str, cause: DeletionCause) {
+    pub(crate) fn put_tombstone(
+        &mut self,
+        node: &NodeName,
+        directory: &CopyId,
+        cause: DeletionCause,
+    ) {
         if self.state.supports(Feature::DataLineage) && self.state.node_named(node).is_some() {
-            let row = Tombstone { node: node.clone(), directory: directory.to_owned(), cause };
-            self.state.tombstones.put((node.clone(), directory.to_owned()), Arc::new(row));
+            let row = Tombstone { node: node.clone(), directory: directory.clone(), cause };
+            self.state.tombstones.put((node.clone(), directory.clone()), Arc::new(row));
         }
     }
 
-    pub(crate) fn remove_tombstone(&mut self, node: &NodeName, directory: &str) {
-        self.state.tombstones.remove(&(node.clone(), directory.to_owned()));
+    pub(crate) fn remove_tombstone(&mut self, node: &NodeName, directory: &CopyId) {
+        self.state.tombstones.remove(&(node.clone(), directory.clone()));
     }
 
     /// Removes the selected copies without deleting their data. A node that still has one of them

@@ -111,8 +111,9 @@ impl State {
         });
 
         let last = own.max_by_key(|transfer| transfer.started_at)?;
-        let is_open =
-            !last.has_ended() || self.copy(&last.id).is_some() || self.has_left_spare(last);
+        let is_open = !last.has_ended()
+            || self.copy(&last.previous_data()).is_some()
+            || self.has_left_spare(last);
         last.reason.clone().filter(|_| is_open)
     }
 

@@ -32,7 +32,7 @@ impl State {
     /// Returns a key by which the most important volume sorts first.
     pub(crate) fn rank_volume(&self, volume: &VolumeRef) -> impl Ord + use<> {
         // A volume that was given up has no record, so its id must tell its kind.
-        let key = volume.id.split_once('/').map_or("", |(_deployment, key)| key);
+        let key = volume.id.key();
         let is_named = VolumeName::new(key).is_ok();
         let is_anonymous = key.contains(':');
         let bytes = self.backup_status(&volume.name).map_or(0, |status| status.bytes);
@@ -46,7 +46,7 @@ impl State {
     /// Lists the ways to give a volume data again that was given up or has vanished, the one that
     /// loses the least first.
     pub(crate) fn list_recoveries(&self, volume: &VolumeRef) -> Vec<Remedy> {
-        let id = volume.volume_id();
+        let id = volume.id.clone();
         let mut remedies = Vec::new();
 
         let last = self.find_last_lineage(&volume.name);

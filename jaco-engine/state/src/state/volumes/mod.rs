@@ -15,9 +15,9 @@ pub(super) mod transfers;
 use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_model::model::{
-    DeploymentName, DeploymentPhase, Digest, FILE_VOLUME_PREFIX, Identity, Lineage, NodeId,
-    NodeName, Replica, ResourceName, ServiceName, Timestamp, Volume, VolumeKind, VolumeName,
-    directory_of_key, transferred_volume_name, volume_location,
+    CopyId, DeploymentName, DeploymentPhase, Digest, FILE_VOLUME_PREFIX, Identity, Lineage, NodeId,
+    NodeName, Replica, ResourceName, ServiceName, Timestamp, Volume, VolumeId, VolumeKind,
+    VolumeName, directory_of_key, transferred_volume_name, volume_location,
 };
 
 use super::State;
@@ -57,7 +57,7 @@ pub struct Disposal {
     /// True if the data skips the trash.
     pub is_purged: bool,
     /// The id of the copy into which the node must move the data. Until then, the volume stays.
-    pub trash: Option<String>,
+    pub trash: Option<CopyId>,
 }
 
 /// The state of a volume's storage.
@@ -268,14 +268,14 @@ impl State {
 
     /// Returns the name that people know a volume by, such as `shop/data`.
     #[must_use]
-    pub fn volume_id(&self, record: &VolumeRecord) -> String {
-        format!("{}/{}", record.volume.deployment, self.volume_key(record))
+    pub fn volume_id(&self, record: &VolumeRecord) -> VolumeId {
+        VolumeId::new(&record.volume.deployment, &self.volume_key(record))
     }
 
     /// Returns the id of the volume with this name, or the name if it has no row.
     pub fn describe_volume(&self, name: &str) -> String {
         let record = self.volume_records_named(name).min_by_key(|record| record.spare);
-        record.map_or_else(|| name.to_owned(), |record| self.volume_id(record))
+        record.map_or_else(|| name.to_owned(), |record| self.volume_id(record).into())
     }
 
     /// Returns the kind of a volume.
@@ -336,7 +336,7 @@ impl State {
     }
 
     /// Returns the ids of the volumes on its node that a replica or its sidecars use.
-    pub(crate) fn volume_ids_of(&self, replica: &Replica) -> Vec<String> {
+    pub(crate) fn volume_ids_of(&self, replica: &Replica) -> Vec<VolumeId> {
         let sidecars = self.sidecars_of(&replica.id);
         let uses = |record: &&Arc<VolumeRecord>| {
             let name = &record.volume.name;
@@ -348,7 +348,7 @@ impl State {
                 || (is_host_path(name) && self.volume_users(record).any(is_own))
         };
         let there = self.volume_records().filter(|record| record.volume.node == replica.node);
-        let ids: BTreeSet<String> =
+        let ids: BTreeSet<VolumeId> =
             there.filter(uses).map(|record| self.volume_id(record)).collect();
         ids.into_iter().collect()
     }

@@ -17,7 +17,7 @@ pub(super) fn explain_volume(
     now: Timestamp,
 ) -> Explanation {
     let volume = &state.volume_ref(record);
-    let subject = ExplanationSubject::Volume(volume.volume_id());
+    let subject = ExplanationSubject::Volume(volume.id.clone());
     let mut explanation = begin_explanation(&subject, details.state.as_str().replace('_', " "));
 
     let node = &details.summary.node;

@@ -43,7 +43,7 @@ fn list_due_volumes<'a>(state: &'a State, node: &Node) -> Vec<&'a VolumeRecord> 
     let due_trash = trash_to_fill(state, node.id);
 
     deleted.retain(|record| match &record.disposal.trash {
-        Some(id) => due_trash.contains(id.as_str()),
+        Some(id) => due_trash.contains(id),
         None => due.contains(&record.volume.name),
     });
     deleted
@@ -63,7 +63,7 @@ fn describe_volume(state: &State, node: &Node, record: &VolumeRecord, now: Times
         )
     };
 
-    let subject = ProblemSubject::Deletion(volume.volume_id());
+    let subject = ProblemSubject::Deletion(volume.id.clone());
     let title = format!("{name} has not deleted {}", volume.id);
     Symptom::new(ProblemKind::DeletionStuck, subject, title, now)
         .with_advice(cause, inspect_host(node))

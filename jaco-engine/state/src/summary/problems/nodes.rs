@@ -121,11 +121,11 @@ fn check_disk(state: &State, node: &Node, now: Timestamp) -> Option<Symptom> {
 /// Lists the standing copies on which a node's services could start. A move must write to its disk.
 fn list_ways_to_leave(state: &State, node: &Node) -> Vec<Remedy> {
     let advise = |copy: &VolumeCopy| {
-        let volume = state.choose_main_volume(&copy.volumes)?.volume_id();
+        let volume = state.choose_main_volume(&copy.volumes)?.id.clone();
         let time = copy.taken_at?;
         let effect =
             format!("starts its services on {}, and loses the writes since {time}", copy.node);
-        Some(Remedy::new(OperatorAction::RestoreCopy { volume, copy: copy.copy_id() }, effect))
+        Some(Remedy::new(OperatorAction::RestoreCopy { volume, copy: copy.id.clone() }, effect))
     };
 
     let elsewhere = state.standing_copies_from(node.id).filter(|copy| copy.node != node.name);
@@ -143,7 +143,7 @@ fn list_ways_to_free_data(state: &State, node: &Node) -> Vec<Remedy> {
     if let Some(main) = state.choose_main_volume(&volumes) {
         let effect = "needs a little free space, stops its services briefly, and frees more once \
                       the previous copy is removed";
-        remedies.push(Remedy::new(OperatorAction::Move { volume: main.volume_id() }, effect));
+        remedies.push(Remedy::new(OperatorAction::Move { volume: main.id.clone() }, effect));
     }
     remedies
 }

@@ -51,7 +51,7 @@ fn check_volume(state: &State, record: &VolumeRecord, now: Timestamp) -> Option<
          not need those writes, {}",
         newest.dismissal
     );
-    let subject = ProblemSubject::ReplacedData(volume.volume_id());
+    let subject = ProblemSubject::ReplacedData(volume.id.clone());
     let symptom = Symptom::new(ProblemKind::Failover, subject, title, state.restored_at());
     Some(symptom.affecting([&volume.deployment]).with_advice(cause, newest.remedy))
 }
@@ -64,7 +64,7 @@ fn describe_backup(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<
     let successor = state.find_succeeding_backup(&volume.name)?;
     // The newest backup may be of the replaced data by now, so the command names this one.
     let backup = format!("{:.BACKUP_ID_CHARS$}", successor.id).into();
-    let action = OperatorAction::RestoreBackup { volume: volume.volume_id(), backup };
+    let action = OperatorAction::RestoreBackup { volume: volume.id.clone(), backup };
     Some(NewerData {
         holder: "A backup".to_owned(),
         instant: successor.taken_at,
@@ -76,7 +76,7 @@ fn describe_backup(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<
 fn describe_copy(state: &State, volume: &VolumeRef, record: &VolumeRecord) -> Option<NewerData> {
     let copy = state.find_succeeding_copy(record)?;
     let instant = copy.taken_at?;
-    let action = OperatorAction::RestoreCopy { volume: volume.volume_id(), copy: copy.copy_id() };
+    let action = OperatorAction::RestoreCopy { volume: volume.id.clone(), copy: copy.id.clone() };
     Some(NewerData {
         holder: format!("A copy on {}", copy.node),
         instant,
@@ -97,7 +97,7 @@ fn describe_spare(state: &State, volume: &VolumeRef, record: &VolumeRecord) -> O
         .is_some_and(|copy| copy.lineages.of(&volume.name).refers_to(&data))
         || backup.is_some_and(|own| own.lineage.parent.as_ref() == Some(&data.id));
 
-    let action = OperatorAction::Adopt { volume: volume.volume_id(), node: node.clone() };
+    let action = OperatorAction::Adopt { volume: volume.id.clone(), node: node.clone() };
     Some(NewerData {
         holder: node.to_string(),
         instant: if is_replaced { data.began_at } else { state.restored_at() },

@@ -14,7 +14,7 @@ fn list_installs(restore: &VolumeTransfer) -> BTreeMap<String, Option<Write>> {
     let mut installs = BTreeMap::new();
     for volume in &restore.volumes {
         let last = stored.next().and_then(|stored| Write::from_size(stored.bytes));
-        installs.insert(volume.id.clone(), last);
+        installs.insert(volume.id.to_string(), last);
     }
     installs
 }

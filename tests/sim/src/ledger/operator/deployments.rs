@@ -156,7 +156,7 @@ impl Operator {
         }
         for (key, _) in VOLUMES {
             let id = format!("{name}/{key}");
-            if with_volumes || volumes.iter().all(|volume| volume.id != id) {
+            if with_volumes || volumes.iter().all(|volume| volume.id != *id) {
                 self.backups.set_rule(&id, DEFAULT_KEEP);
                 // The services no longer wait for a volume that was given up.
                 self.writes.open(|volume| volume == id);

@@ -83,7 +83,7 @@ impl Operator {
         let writers = self.list_writers();
         let written: Vec<_> = writers.iter().flat_map(|writer| &writer.volumes).collect();
         let mut promises = self.list_promises(disaster);
-        promises.retain(|promise| written.iter().any(|(id, _)| *id == promise.volume.id));
+        promises.retain(|promise| written.iter().any(|(id, _)| promise.volume.id == id.as_str()));
         promises
     }
 

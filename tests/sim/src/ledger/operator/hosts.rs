@@ -44,7 +44,7 @@ impl Operator {
         }
         for volume in self.list_volumes().await {
             if !self.site.is_up(self.site.find_host(&volume.summary.node)) {
-                self.writes.open(|other| other == volume.id);
+                self.writes.open(|other| volume.id == other);
             }
         }
     }
@@ -90,7 +90,8 @@ impl Operator {
         let volumes = self.writes.destroy(lost);
 
         for copy in state.copies().filter(|copy| copy.role == CopyRole::Standing) {
-            for volume in copy.volumes.iter().filter(|volume| volumes.contains(&volume.id)) {
+            for volume in copy.volumes.iter().filter(|volume| volumes.contains(volume.id.as_str()))
+            {
                 let last = files::read(&self.site.locate_in_copy(copy, &volume.name)).pop();
                 let is_of_lost_data = |last: &files::Write| {
                     let record = state.volume(&volume.name);

@@ -20,7 +20,7 @@ impl Operator {
 
         self.note(format_args!("undelete {}", volume.id));
         let options = UndeleteOptions::new().with_allowed(CONFIRMED);
-        let started = self.site.client().volume(volume.volume_id()).start_undelete(&options).await;
+        let started = self.site.client().volume(volume.id.clone()).start_undelete(&options).await;
         self.follow_reinstatement(started).await
     }
 
@@ -49,7 +49,7 @@ impl Operator {
             for volume in &restore.volumes {
                 let directory = copy.map(|copy| self.site.locate_in_copy(copy, &volume.name));
                 let last = directory.and_then(|directory| files::read(&directory).pop());
-                installs.insert(volume.id.clone(), last);
+                installs.insert(volume.id.to_string(), last);
             }
         }
 
@@ -68,7 +68,7 @@ impl Operator {
         let Some(backup) = self.choose_backup().await else { return Ok(Attempt::Skipped) };
 
         self.note(format_args!("keep the backup of {}", backup.taken_at));
-        let volume = self.site.client().volume(backup.volumes[0].volume.volume_id());
+        let volume = self.site.client().volume(backup.volumes[0].volume.id.clone());
         let result = volume.keep_backup(Some(&backup.backup_id())).await;
         if self.accept(result).is_some() {
             self.backups.keep(&backup.id);
@@ -80,7 +80,7 @@ impl Operator {
         let Some(backup) = self.choose_backup().await else { return Ok(Attempt::Skipped) };
 
         self.note(format_args!("remove the backup of {}", backup.taken_at));
-        let volume = self.site.client().volume(backup.volumes[0].volume.volume_id());
+        let volume = self.site.client().volume(backup.volumes[0].volume.id.clone());
         let result = volume.remove_backup(&backup.backup_id()).await;
         if self.accept(result).is_some() {
             self.backups.release(&backup.id);

@@ -181,7 +181,7 @@ impl Operator {
         let Some(volume) = self.choose_existing().await else { return Ok(Attempt::Skipped) };
 
         self.note(format_args!("backup {}", volume.id));
-        let handle = self.site.client().volume(volume.volume_id());
+        let handle = self.site.client().volume(volume.id.clone());
         let started = handle.start_backup(&VolumeBackupOptions::new()).await;
         self.follow(started, BTreeMap::new()).await?;
         Ok(Attempt::Made)
@@ -241,13 +241,13 @@ impl Operator {
         let stored = restore.list_backups().flat_map(|backup| &backup.volumes);
         for (volume, stored) in restore.volumes.iter().zip(stored) {
             let is_of_same_writer = find_service(&volume.id) == find_service(named);
-            if is_of_same_writer || !written.contains(&&volume.id) {
-                installs.insert(volume.id.clone(), Write::from_size(stored.bytes));
+            if is_of_same_writer || written.iter().all(|id| volume.id != id.as_str()) {
+                installs.insert(volume.id.to_string(), Write::from_size(stored.bytes));
             }
         }
 
         if may_leave_out {
-            installs.extend(restore.emptied.iter().map(|volume| (volume.id.clone(), None)));
+            installs.extend(restore.emptied.iter().map(|volume| (volume.id.to_string(), None)));
         }
 
         for writer in &writers {
@@ -297,10 +297,10 @@ impl Operator {
 
         self.note(format_args!("clone {} to {destination}", source.id));
         let handle = self.site.client().volume(destination.as_str());
-        let started = handle.start_clone_from(source.volume_id(), &CloneOptions::new()).await;
+        let started = handle.start_clone_from(source.id.clone(), &CloneOptions::new()).await;
 
         let filled = started.iter().flat_map(|started| started.accepted().filled_volumes());
-        let installs = filled.map(|volume| (volume.id.clone(), None)).collect();
+        let installs = filled.map(|volume| (volume.id.to_string(), None)).collect();
         self.follow(started, installs).await?;
         Ok(Attempt::Made)
     }
@@ -309,7 +309,7 @@ impl Operator {
         let Some(volume) = self.choose_existing().await else { return Ok(Attempt::Skipped) };
 
         self.note(format_args!("move {}", volume.id));
-        let handle = self.site.client().volume(volume.volume_id());
+        let handle = self.site.client().volume(volume.id.clone());
         let started = handle.start_move(&MoveOptions::new()).await;
         self.follow(started, BTreeMap::new()).await?;
         Ok(Attempt::Made)
@@ -339,7 +339,7 @@ impl Operator {
         }
 
         let volumes = started.iter().flat_map(|started| &started.accepted().volumes);
-        let installs = volumes.map(|volume| (volume.id.clone(), None)).collect();
+        let installs = volumes.map(|volume| (volume.id.to_string(), None)).collect();
         self.follow(started, installs).await?;
         Ok(Attempt::Made)
     }
@@ -373,7 +373,7 @@ impl Operator {
         }
 
         self.note(format_args!("remove the {} copy {} on {}", copy.role, copy.id, copy.node));
-        let result = self.site.client().remove_copy(copy.copy_id()).await;
+        let result = self.site.client().remove_copy(copy.id.clone()).await;
         if self.accept(result).is_some() {
             self.writes.release(&named, |_| true, self.site.now());
         }

@@ -13,7 +13,7 @@ use jaco_control::rpc::{
 };
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{BackupChange, VolumeBackup, VolumeBackupList},
+    model::{BackupChange, CopyId, VolumeBackup, VolumeBackupList},
 };
 use jaco_state::state::Transfer;
 
@@ -84,7 +84,7 @@ impl VolumeData for BreakableData {
         self.call(self.reach()?.unpack_archive(transfer, archive)).await
     }
 
-    async fn pack_volume(&self, copy: &str, volume: &str) -> Result<VolumeChunks, ApiError> {
+    async fn pack_volume(&self, copy: &CopyId, volume: &str) -> Result<VolumeChunks, ApiError> {
         self.stream(self.reach()?.pack_volume(copy, volume)).await
     }
 

@@ -46,7 +46,7 @@ impl Operator {
             return Ok(Answer::Refused("no such volume".to_owned()));
         };
         let options = RemoveVolumeOptions::new().with_force(true);
-        self.through.volume(volume.volume_id()).remove(&options).await?;
+        self.through.volume(volume.id.clone()).remove(&options).await?;
         Ok(Answer::Done(None))
     }
 
@@ -95,7 +95,7 @@ impl Operator {
                 volume.summary.deployment.as_str() == deployment.name()
                     && volume.kind == VolumeKind::Anonymous
             }
-            _ => volume.id == format!("{}/{}", deployment.name(), source.key()),
+            _ => volume.id == *format!("{}/{}", deployment.name(), source.key()),
         });
         Ok(volumes)
     }

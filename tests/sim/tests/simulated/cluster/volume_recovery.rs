@@ -154,7 +154,7 @@ impl Ledger {
             losses.len() <= 1 && losses.iter().all(|loss| *loss <= reported.0),
             "{losses:?} {failover:?}"
         );
-        let kept = state.copy(&failover.id).unwrap();
+        let kept = state.copy(&failover.previous_data()).unwrap();
         assert_eq!(
             (kept.role, &kept.node, kept.expires_at),
             (CopyRole::Diverged, &host_name(source), None)

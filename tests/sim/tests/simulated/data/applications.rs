@@ -188,12 +188,12 @@ async fn data_that_a_restore_has_replaced_is_not_recommended_after_a_loss() {
     shop.skip(Duration::from_hours(2)).await;
     shop.restore("shop/data").await;
     let standing = shop.find_copy_with("saved").await;
-    shop.client().remove_copy(standing.copy_id()).await.unwrap();
+    shop.client().remove_copy(standing.id.clone()).await.unwrap();
     shop.lose(&shop.node_of("shop/data")).await;
 
     let planned = shop.client().plan_deployment_restore(&name("shop"), &only_lost()).await.unwrap();
     for copy in shop.client().volume_copies().await.unwrap() {
-        let is_named = planned[0].warnings.iter().any(|warning| warning.contains(&copy.id));
+        let is_named = planned[0].warnings.iter().any(|warning| warning.contains(copy.id.as_str()));
         assert!(!is_named || shop.read_copy(&copy) == "saved", "{:?}", planned[0].warnings);
     }
 }

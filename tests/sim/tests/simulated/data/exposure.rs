@@ -130,7 +130,7 @@ async fn a_scheduled_backup_follows_data_that_no_backup_has() {
     shop.write("shop/data", "rejected");
     let rejected = shop.back_up("shop/data").await;
 
-    let options = RestoreOptions::new().with_copy(previous.copy_id());
+    let options = RestoreOptions::new().with_copy(previous.id.clone());
     shop.finish(shop.volume("shop/data").start_restore(&options).await).await;
     shop.settle().await;
 

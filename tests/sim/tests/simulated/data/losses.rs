@@ -67,7 +67,7 @@ async fn a_diverged_copy_outlives_the_removal_of_its_node_and_its_own() {
     let found = shop.find_copy_with("newest").await;
     assert_eq!(found.role, CopyRole::Diverged);
 
-    shop.client().remove_copy(found.copy_id()).await.unwrap();
+    shop.client().remove_copy(found.id.clone()).await.unwrap();
     shop.skip(DAY).await;
     assert_eq!(shop.read_copy(&shop.client().trash().await.unwrap()[0]), "newest");
 }

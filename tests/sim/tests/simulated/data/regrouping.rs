@@ -62,7 +62,7 @@ async fn the_refusal_of_a_copy_that_lacks_an_added_volume_shows_the_way_out() {
 
     let data = shop.volume("shop/data");
     let promotion = data.start_promotion(&PromoteOptions::new()).await;
-    let restore = data.start_restore(&RestoreOptions::new().with_copy(copy.copy_id())).await;
+    let restore = data.start_restore(&RestoreOptions::new().with_copy(copy.id.clone())).await;
     for refusal in [promotion, restore].map(|result| format!("{:?}", result.unwrap_err())) {
         assert!(refusal.contains("the copy lacks shop/wal"), "{refusal}");
         assert!(refusal.contains(&format!("jaco node remove {node} --force")), "{refusal}");

@@ -55,7 +55,7 @@ async fn an_undelete_takes_an_older_copy_only_if_that_is_named() {
     assert!(refusal.to_string().contains("it was a previous copy"), "{refusal}");
     assert!(format!("{refusal:?}").contains(&format!("--copy {}", older.id)), "{refusal:?}");
 
-    let named = UndeleteOptions::new().with_copy(Some(older.copy_id()));
+    let named = UndeleteOptions::new().with_copy(Some(older.id.clone()));
     shop.finish(data.start_undelete(&named).await).await;
     shop.apply(&compose, &json!({})).await;
     assert_eq!(shop.read("shop/data"), "before the move");
@@ -148,7 +148,7 @@ async fn the_trash_of_a_host_that_returns_can_be_restored() {
     shop.wait_until("the copy", |state| state.copies().count() == 1).await;
 
     let found = shop.find_copy_with("deleted").await;
-    let options = RestoreOptions::new().with_copy(found.copy_id());
+    let options = RestoreOptions::new().with_copy(found.id.clone());
     shop.finish(shop.volume("shop/data").start_restore(&options).await).await;
     shop.apply(&compose, &json!({})).await;
 

@@ -26,7 +26,7 @@ async fn a_damaged_database_is_one_problem_and_gets_every_row_back() {
     shop.skip(DAY * 40).await;
     let copies = shop.client().volume_copies().await.unwrap();
     let kept = copies.iter().find(|copy| copy.find_volume("shop/data").is_some()).unwrap();
-    assert_contains(&done.set_aside[&"shop/data".into()], &kept.id);
+    assert_contains(&done.set_aside["shop/data"], &kept.id);
     let file = shop.site.locate_copy(&kept.node, &kept.id).join("jaco_shop_data/rows");
     assert_eq!(fs::read_to_string(file).unwrap(), DAMAGE);
 }
@@ -47,7 +47,7 @@ async fn a_promotion_does_not_bring_back_the_damaged_database() {
 
     let copies = shop.client().volume_copies().await.unwrap();
     let damaged = copies.iter().find(|copy| copy.find_volume("shop/data").is_some()).unwrap();
-    assert_contains(&done.set_aside[&"shop/data".into()], &damaged.id);
+    assert_contains(&done.set_aside["shop/data"], &damaged.id);
     assert_contains(&format!("{refusal:?}"), &format!("--copy {}", damaged.id));
 }
 

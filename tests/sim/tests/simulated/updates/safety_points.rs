@@ -19,10 +19,7 @@ async fn an_update_saves_all_data_for_a_month_and_restarts_only_what_has_changed
     assert_eq!(shop.list_ids("db"), db);
     assert_eq!(shop.client().history(&shop.shop).await.unwrap()[0].origin, "update");
     shop.skip(DAY * 29).await;
-    assert_eq!(
-        shop.describe().safety_points[0].volumes,
-        ["shop/data".into(), "shop/uploads".into()]
-    );
+    assert_eq!(shop.describe().safety_points[0].volumes, ["shop/data", "shop/uploads"]);
 
     shop.skip(DAY * 2).await;
     assert_eq!((shop.describe().safety_points, shop.site.state().copies().count()), (vec![], 0));

@@ -9,7 +9,7 @@ use futures::{
 };
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{BackupChange, NodeName, Span, VolumeBackup, VolumeBackupList},
+    model::{BackupChange, CopyId, NodeName, Span, VolumeBackup, VolumeBackupList},
     pb::{self, relay_client::RelayClient, relay_volume_input, relay_volume_output},
 };
 use jaco_state::state::Transfer;
@@ -110,8 +110,8 @@ impl VolumeData for VolumeDataClient {
         Ok(())
     }
 
-    async fn pack_volume(&self, copy: &str, volume: &str) -> Result<VolumeChunks, ApiError> {
-        let request = pb::RelayCopiedVolume { copy: copy.to_owned(), volume: volume.to_owned() };
+    async fn pack_volume(&self, copy: &CopyId, volume: &str) -> Result<VolumeChunks, ApiError> {
+        let request = pb::RelayCopiedVolume { copy: copy.to_string(), volume: volume.to_owned() };
         self.accept_output(self.client().pack_volume(request).await)
     }
 

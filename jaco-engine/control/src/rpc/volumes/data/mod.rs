@@ -15,7 +15,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{BackupChange, BackupTarget, NodeName, Span, VolumeBackup, VolumeBackupList},
+    model::{BackupChange, BackupTarget, CopyId, NodeName, Span, VolumeBackup, VolumeBackupList},
 };
 use zeroize::Zeroizing;
 
@@ -97,7 +97,7 @@ pub trait VolumeData: Send + Sync {
     ) -> Result<(), ApiError>;
 
     /// Returns a volume of a copy as a tar archive. `volume` is the name in revisions.
-    async fn pack_volume(&self, copy: &str, volume: &str) -> Result<VolumeChunks, ApiError>;
+    async fn pack_volume(&self, copy: &CopyId, volume: &str) -> Result<VolumeChunks, ApiError>;
 
     /// Runs the dump command of a transfer, and returns its output.
     async fn run_dump(&self, transfer: &str) -> Result<VolumeChunks, ApiError>;

@@ -87,7 +87,7 @@ impl<'a> VolumeDataServer<'a> {
         self,
         request: pb::RelayCopiedVolume,
     ) -> Result<OutputResponse, ApiError> {
-        let archive = self.own.pack_volume(&request.copy, &request.volume).await?;
+        let archive = self.own.pack_volume(&request.copy.into(), &request.volume).await?;
         Ok(send_output(self.api, archive))
     }
 

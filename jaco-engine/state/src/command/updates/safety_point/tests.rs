@@ -10,7 +10,8 @@ use crate::testing::{
 fn take_point(rows: &mut VolumeRows, revision: u64) -> StoredSafetyPoint {
     let copy = revision.to_string();
     rows.put_copy(&copy, CopyRole::Previous, &["data"], Some(SOON));
-    let parts = vec![SafetyPointPart { copy, node: name("b"), volumes: vec![volume("data")] }];
+    let parts =
+        vec![SafetyPointPart { copy: copy.into(), node: name("b"), volumes: vec![volume("data")] }];
     StoredSafetyPoint { revision, parts, is_implied: true, ..StoredSafetyPoint::default() }
 }
 
@@ -30,7 +31,7 @@ fn a_point_ends_with_its_copy_or_as_the_fourth_that_is_implied() {
     assert_eq!(list_revisions(&rows), [1, 3, 4, 5]);
     assert_eq!(["1", "2", "3"].map(|id| rows.copy(id).expires_at.unwrap()), [SOON, NOW, SOON]);
 
-    rows.change(|tx| tx.discard_copy("4", DeletionCause::Expired));
+    rows.change(|tx| tx.discard_copy(&"4".into(), DeletionCause::Expired));
     rows.change(|tx| forget_expired(tx, &shop));
     assert_eq!(list_revisions(&rows), [1, 3, 5]);
 }

@@ -50,7 +50,7 @@ fn a_deletion_never_takes_a_diverged_copy_and_only_a_purge_skips_the_trash() {
 #[test]
 fn copies_get_the_week_of_a_volume_that_never_reaches_the_trash() {
     let mut rows = VolumeRows::new();
-    rows.put_deleted("data", |record| record.disposal.trash = Some("bin".to_owned()));
+    rows.put_deleted("data", |record| record.disposal.trash = Some("bin".into()));
     let expected = ["trash for 7 days", "trash for 7 days", "diverged"];
     assert_eq!(follow_copies(rows, remove_data), expected);
 }
@@ -73,7 +73,7 @@ fn the_copies_of_replaced_data_expire_only_if_that_data_is_at_hand() {
     ] {
         let described = follow_copies(VolumeRows::new(), |tx| {
             // This makes it the newest copy.
-            tx.edit_copy("previous", |copy| copy.taken_at = Some(SOON));
+            tx.edit_copy(&"previous".into(), |copy| copy.taken_at = Some(SOON));
             detach_standing_copies(tx, &volume("data").name, former);
         });
         assert_eq!(described, expected, "{former:?}");

@@ -33,11 +33,11 @@ impl Row for RemoveCopy {
     type Message = pb::RemoveCopy;
     fn write(&self) -> pb::RemoveCopy {
         let cause = (self.cause != DeletionCause::Requested).then(|| self.cause.to_string());
-        pb::RemoveCopy { id: self.id.clone(), cause, witness: self.witness.map(|node| node.0) }
+        pb::RemoveCopy { id: self.id.to_string(), cause, witness: self.witness.map(|node| node.0) }
     }
     fn read(m: pb::RemoveCopy) -> Result<Self, InvalidMessage> {
         let cause = m.cause.map(|cause| parse("cause", &cause)).transpose()?;
         let cause = cause.unwrap_or(DeletionCause::Requested);
-        Ok(Self { id: m.id, cause, witness: m.witness.map(NodeId) })
+        Ok(Self { id: m.id.into(), cause, witness: m.witness.map(NodeId) })
     }
 }

@@ -214,7 +214,7 @@ fn enter(tx: &mut Transaction<'_>, mut transfer: Transfer, phase: TransferPhase)
     // and their sent files.
     let has_moved = transfer.from != transfer.to && !transfer.operation.fills_volumes();
     if phase == TransferPhase::Retiring && has_moved {
-        tx.put_tombstone(&transfer.to, &transfer.id, DeletionCause::Temporary);
+        tx.put_tombstone(&transfer.to, &transfer.previous_data(), DeletionCause::Temporary);
     }
 
     // The source of a recovery may never return.
@@ -296,7 +296,7 @@ fn audit(tx: &mut Transaction<'_>, transfer: &Transfer, result: &str) {
     for volume in transfer.all_volumes().skip(usize::from(is_import)) {
         let mut facts = payload([
             ("deployment", volume.deployment.to_string()),
-            ("volume", volume.id.clone()),
+            ("volume", volume.id.to_string()),
             ("transfer", transfer.id.clone()),
             ("from", transfer.from.to_string()),
             ("to", transfer.to.to_string()),

@@ -1,6 +1,6 @@
 //! Switches services to a backup or a standing copy, whether or not their node responds.
 
-use jaco_model::model::{Feature, Node, NodeId, ReplicaId, TransferPhase, VolumeRef};
+use jaco_model::model::{Feature, Node, NodeId, ReplicaId, TransferPhase, VolumeId, VolumeRef};
 
 use super::{fail, reject, switch};
 use crate::{
@@ -194,7 +194,7 @@ fn attach_anonymous_volume(tx: &mut Transaction<'_>, volume: &VolumeRef, node: N
 
 /// Returns the replica and the mount path in the id of an anonymous volume, such as
 /// `shop/db.1:/data`. The volume's row has gone with its node, and backups record only the id.
-fn parse_anonymous_id(id: &str) -> Option<(ReplicaId, &str)> {
+fn parse_anonymous_id(id: &VolumeId) -> Option<(ReplicaId, &str)> {
     let (owner, path) = id.split_once(':')?;
     let replica = owner.replace('/', ".").parse().ok()?;
     Some((replica, path))

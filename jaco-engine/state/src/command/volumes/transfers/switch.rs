@@ -358,7 +358,7 @@ fn leaves_previous_data(state: &State, old: &VolumeRecord) -> bool {
 }
 
 fn describe_new_volume(state: &State, volume: &VolumeRef, node: NodeId) -> VolumeRecord {
-    let key = volume.id.split_once('/').map_or("", |(_deployment, key)| key);
+    let key = volume.id.key();
     let mut record = VolumeRecord::new(&volume.name, node, &volume.deployment, false);
     record.key = key.to_owned();
 

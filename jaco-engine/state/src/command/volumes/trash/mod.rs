@@ -8,8 +8,8 @@ use std::{collections::BTreeSet, sync::Arc};
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
-        AuditType, CopyRole, DeletionCause, DeploymentName, Digest, Feature, Identity, NodeId,
-        NodeName, Volume, VolumeCopy, VolumeRef,
+        AuditType, CopyId, CopyRole, DeletionCause, DeploymentName, Digest, Feature, Identity,
+        NodeId, NodeName, Volume, VolumeCopy, VolumeRef,
     },
     pb,
 };
@@ -26,7 +26,7 @@ pub struct RecordTrash {
     /// The node.
     pub node: NodeId,
     /// The copy that the rows of the volumes name.
-    pub id: String,
+    pub id: CopyId,
     /// The names of the volumes that had a directory to move.
     pub moved: Vec<String>,
 }
@@ -72,7 +72,7 @@ pub(in crate::command) fn begin_removal(tx: &mut Transaction<'_>, volume: &Volum
         if !record.disposal.is_purged {
             let kind = if record.spare { "spares" } else { "trash" };
             let seed = format!("{kind} {} {} {}", state.index(), volume.node, volume.deployment);
-            record.disposal.trash = Some(Digest::of(seed.as_bytes()).short());
+            record.disposal.trash = Some(Digest::of(seed.as_bytes()).short().into());
         }
     }
     tx.put_volume_record(record);
@@ -156,7 +156,7 @@ impl PurgeVolumes {
     /// Returns whether it names a volume on a node.
     #[must_use]
     pub fn selects(&self, volume: &VolumeRef, node: &NodeName) -> bool {
-        let is_named = |name: &String| *name == volume.id || *name == volume.name;
+        let is_named = |name: &String| volume.id == name.as_str() || *name == volume.name;
         volume.deployment == self.deployment
             && self.volume.as_ref().is_none_or(is_named)
             && self.node.as_ref().is_none_or(|own| own == node)
@@ -203,7 +203,8 @@ impl PurgeVolumes {
         }
 
         for id in purged {
-            let facts = payload([("deployment", self.deployment.to_string()), ("volume", id)]);
+            let facts =
+                payload([("deployment", self.deployment.to_string()), ("volume", id.into())]);
             tx.audit(AuditType::VolumePurge, facts);
         }
         Ok(Outcome::Done)
@@ -213,10 +214,10 @@ impl PurgeVolumes {
 impl Row for RecordTrash {
     type Message = pb::RecordTrash;
     fn write(&self) -> pb::RecordTrash {
-        pb::RecordTrash { node: self.node.0, id: self.id.clone(), moved: self.moved.clone() }
+        pb::RecordTrash { node: self.node.0, id: self.id.to_string(), moved: self.moved.clone() }
     }
     fn read(m: pb::RecordTrash) -> Result<Self, InvalidMessage> {
-        Ok(Self { node: NodeId(m.node), id: m.id, moved: m.moved })
+        Ok(Self { node: NodeId(m.node), id: m.id.into(), moved: m.moved })
     }
 }
 

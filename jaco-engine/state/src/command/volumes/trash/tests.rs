@@ -35,13 +35,13 @@ fn the_standing_copy_stands_in_for_data_that_has_not_reached_the_trash() {
         rows.put_deleted("data", |record| {
             record.confirmed = has_data;
             record.spare = is_spare;
-            record.disposal.trash = Some("bin".to_owned());
+            record.disposal.trash = Some("bin".into());
         });
 
         let moved = if is_moved { vec![volume("data").name] } else { Vec::new() };
         rows.change(|tx| RecordTrash { node: SOURCE, id: "bin".into(), moved }.apply(tx)).unwrap();
         assert_eq!(rows.describe_copy("standing"), standing);
-        let is_marked_as_spare = rows.state.copy("bin").map(|trash| trash.reason.is_some());
+        let is_marked_as_spare = rows.state.copy(&"bin".into()).map(|trash| trash.reason.is_some());
         assert_eq!(is_marked_as_spare, is_moved.then_some(is_spare));
     }
 }
@@ -72,7 +72,7 @@ fn only_a_deleted_volume_skips_the_trash_and_only_with_all_that_share_it() {
     let mut rows = VolumeRows::new();
     rows.put_volume("live", |_| {});
     for key in ["data", "wal"] {
-        rows.put_deleted(key, |record| record.disposal.trash = Some("bin".to_owned()));
+        rows.put_deleted(key, |record| record.disposal.trash = Some("bin".into()));
     }
 
     assert_eq!(purge(&mut rows, "shop", Some("shop/data"), None), [""; 0]);

@@ -3,8 +3,8 @@
 use std::iter;
 
 use jaco_model::model::{
-    CopyConsistency, CopyRole, DeletionCause, Feature, Lineage, NodeId, NodeName, TransferPhase,
-    VolumeCopy, VolumeRef,
+    CopyConsistency, CopyId, CopyRole, DeletionCause, Feature, Lineage, NodeId, NodeName,
+    TransferPhase, VolumeCopy, VolumeRef,
 };
 
 use super::VolumeRecord;
@@ -15,8 +15,8 @@ use crate::state::{State, Transfer};
 pub struct Tombstone {
     /// The node.
     pub node: NodeName,
-    /// The name of the directory, which is the id of a copy or a transfer.
-    pub directory: String,
+    /// The name of the directory, which is the id of the copy that it holds.
+    pub directory: CopyId,
     /// The reason.
     pub cause: DeletionCause,
 }
@@ -28,7 +28,7 @@ impl State {
     }
 
     /// Finds a copy.
-    pub fn copy(&self, id: &str) -> Option<&VolumeCopy> {
+    pub fn copy(&self, id: &CopyId) -> Option<&VolumeCopy> {
         self.copies.find(id).map(|copy| &**copy)
     }
 
@@ -184,9 +184,12 @@ impl State {
     }
 
     /// Lists the deleted volumes that their node must still move into the trash with this id.
-    pub fn volumes_bound_for<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a VolumeRecord> {
+    pub fn volumes_bound_for<'a>(
+        &'a self,
+        id: &'a CopyId,
+    ) -> impl Iterator<Item = &'a VolumeRecord> {
         let records = self.volume_records().map(|record| &**record);
-        records.filter(move |record| record.disposal.trash.as_deref() == Some(id))
+        records.filter(move |record| record.disposal.trash.as_ref() == Some(id))
     }
 
     /// Lists the tombstones of a node.

@@ -5,8 +5,8 @@ mod flat;
 mod operation;
 
 use jaco_model::model::{
-    BackedUpVolume, CopyConsistency, Digest, Lineages, NodeName, Span, Timestamp, TransferKind,
-    TransferPhase, VolumeBackup, VolumeRef, VolumeTransfer,
+    BackedUpVolume, CopyConsistency, CopyId, Digest, Lineages, NodeName, Span, Timestamp,
+    TransferKind, TransferPhase, VolumeBackup, VolumeRef, VolumeTransfer,
 };
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +21,7 @@ pub use self::operation::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "VolumeTransfer", try_from = "VolumeTransfer")]
 pub struct Transfer {
-    /// Its identifier. The data that it replaces becomes a copy with the same id.
+    /// Its identifier.
     pub id: String,
     /// Its purpose, with the data that only this kind has.
     pub operation: TransferOperation,
@@ -34,7 +34,7 @@ pub struct Transfer {
     /// The volumes that it copies.
     pub volumes: Vec<VolumeRef>,
     /// The copy that it fills, or the existing copy that it installs.
-    pub copy: String,
+    pub copy: CopyId,
     /// The treatment of the writers at the instant that its data shows.
     pub consistency: CopyConsistency,
     /// The services that it restarts on new data, as `deployment/service`.
@@ -78,7 +78,7 @@ impl Transfer {
             from,
             to,
             volumes,
-            copy: derive_id("copy"),
+            copy: derive_id("copy").into(),
             consistency: CopyConsistency::Stop,
             services: Vec::new(),
             step: 0,
@@ -138,9 +138,15 @@ impl Transfer {
         self.operation.as_failover().is_some_and(|failover| failover.emptied == self.volumes)
     }
 
+    /// Returns the id of the copy that gets the data which it replaces. That is its own id.
+    #[must_use]
+    pub fn previous_data(&self) -> CopyId {
+        self.id.as_str().into()
+    }
+
     /// Returns the existing copy from which its data comes.
     #[must_use]
-    pub fn source_copy(&self) -> Option<&String> {
+    pub fn source_copy(&self) -> Option<&CopyId> {
         match &self.operation {
             TransferOperation::Clone { source_copy, .. } => source_copy.as_ref(),
             TransferOperation::Reinstate { .. } => Some(&self.copy),

@@ -2,7 +2,7 @@
 
 use std::{num::NonZeroU32, ops::Range, slice};
 
-use jaco_model::model::{CopyConsistency, Timestamp, VolumeBackup, VolumeRef};
+use jaco_model::model::{CopyConsistency, CopyId, Timestamp, VolumeBackup, VolumeRef};
 
 /// The purpose of a transfer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub enum TransferOperation {
     /// Gives other volumes the content of the transfer's volumes.
     Clone {
         /// The copy that it reads instead of the volumes.
-        source_copy: Option<String>,
+        source_copy: Option<CopyId>,
         /// The volumes that it replaces.
         destination: CloneDestination,
     },
@@ -112,7 +112,7 @@ pub enum CopyOrigin {
     /// The volumes themselves, with this treatment of their writers.
     Volumes(CopyConsistency),
     /// An existing copy.
-    Copy(String),
+    Copy(CopyId),
 }
 
 impl TransferOperation {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    CopyRole, ExpectedLoss, FailoverPolicy, NodeName, OperatorAction, ProblemKind, ProblemSubject,
-    RecoverySource, Remedy, Timestamp, Timetable, VolumeCopy, VolumeRef,
+    CopyId, CopyRole, ExpectedLoss, FailoverPolicy, NodeName, OperatorAction, ProblemKind,
+    ProblemSubject, RecoverySource, Remedy, Timestamp, Timetable, VolumeCopy, VolumeRef,
 };
 
 use super::{Symptom, nodes::identify_outage, successors::check_successors};
@@ -41,7 +41,7 @@ enum SharedCause<'a> {
     /// This node has the standing copy, but takes no volumes.
     UnfitNode(&'a NodeName),
     /// This standing copy is overdue, or cannot be promoted.
-    Copy(&'a str),
+    Copy(&'a CopyId),
     /// The backup of this instant has no successor.
     OverdueBackup(Timestamp),
     /// A node has reported this. One full or unreachable target fails the backups of all volumes
@@ -121,7 +121,7 @@ pub(super) fn check_drills(state: &State) -> impl Iterator<Item = Symptom> {
 }
 
 fn describe_volume(volume: &VolumeRef, title: String, since: Timestamp) -> Symptom {
-    let subject = ProblemSubject::Volume(volume.volume_id());
+    let subject = ProblemSubject::Volume(volume.id.clone());
     Symptom::new(ProblemKind::Backup, subject, title, since).affecting([&volume.deployment])
 }
 
@@ -173,7 +173,7 @@ fn check_backup<'a>(
 
     let describe = |verdict: &str, since, cause: &str| {
         let title = format!("The backup of {} {verdict}", volume.id);
-        let command = OperatorAction::BackUp { volume: volume.volume_id() };
+        let command = OperatorAction::BackUp { volume: volume.id.clone() };
         describe_volume(volume, title, since).with_advice(cause, command)
     };
 
@@ -317,7 +317,7 @@ fn check_failovers(state: &State, now: Timestamp) -> Vec<Symptom> {
         let awaits_node = transfer.has_succeeded() && !transfer.has_ended();
         let is_only_trace = transfer.has_succeeded()
             && (failover.has_vanished_source || state.has_left_spare(transfer))
-            && state.copy(&transfer.id).is_none()
+            && state.copy(&transfer.previous_data()).is_none()
             && transfer.volumes.iter().any(|volume| state.used_volume(&volume.name).is_some())
             && now.since(transfer.changed_at) < UNCOPIED_REPORT_TIME;
 
@@ -325,7 +325,13 @@ fn check_failovers(state: &State, now: Timestamp) -> Vec<Symptom> {
         if is_reported && !transfer.is_disposal() {
             let since = transfer.changed_at;
             let volumes = &transfer.volumes;
-            found.extend(describe_failover(state, &transfer.id, volumes, &transfer.from, since));
+            found.extend(describe_failover(
+                state,
+                &transfer.previous_data(),
+                volumes,
+                &transfer.from,
+                since,
+            ));
         }
     }
 
@@ -340,7 +346,7 @@ fn check_failovers(state: &State, now: Timestamp) -> Vec<Symptom> {
 
 fn describe_failover(
     state: &State,
-    id: &str,
+    id: &CopyId,
     volumes: &[VolumeRef],
     from: &NodeName,
     since: Timestamp,
@@ -359,7 +365,7 @@ fn describe_failover(
         transfer.has_ended() && transfer.operation.assumed_loss().is_some()
     });
 
-    let subject = ProblemSubject::Failover(id.into());
+    let subject = ProblemSubject::Failover(id.as_str().into());
     let title = if state.copy(id).is_some_and(|copy| copy.reason.is_some()) {
         format!("{from} has writes that {} lacks", main.id)
     } else if is_correction {

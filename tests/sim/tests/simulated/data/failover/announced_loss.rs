@@ -227,7 +227,7 @@ impl Shop {
 
         let state = self.site.state();
         if let Some(diverged) = state.copies().find(|copy| copy.role == CopyRole::Diverged) {
-            self.client().remove_copy(diverged.copy_id()).await.unwrap();
+            self.client().remove_copy(diverged.id.clone()).await.unwrap();
         } else {
             self.site.cluster.host(at).engine().remove_volume("existing").await.unwrap();
             let spare = ForgetVolumeOptions::new().with_node(node.clone());

@@ -183,7 +183,7 @@ async fn a_standing_copy_leaves_a_disk_that_has_failed() {
 #[tokio::test(start_paused = true)]
 async fn the_outage_of_a_node_does_not_hide_why_there_is_no_failover() {
     let (mut shop, target) = Shop::with_standby().await;
-    let copy = shop.find_copy_with("copied").await.copy_id();
+    let copy = shop.find_copy_with("copied").await.id.clone();
     shop.lose(&shop.node_of("shop/data")).await;
     shop.leave_free(&target, 0).await;
     sleep(seconds(60)).await;
@@ -235,7 +235,7 @@ async fn a_failover_that_its_target_refuses_is_reported_until_an_attempt_succeed
 async fn a_failed_disk_of_the_data_has_the_standing_copy_as_its_remedy() {
     let (shop, target) = Shop::with_standby().await;
     let source = shop.node_of("shop/data");
-    let copy = shop.find_copy_with("copied").await.copy_id();
+    let copy = shop.find_copy_with("copied").await.id.clone();
     shop.break_disk(&source, NodeDisk::Volumes, DiskFaultKind::Failed).await;
 
     let problem = shop.find_problem(&format!("A disk of {source} has failed")).await;

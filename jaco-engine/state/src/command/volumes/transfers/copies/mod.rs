@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    AuditType, CopyRole, DeletionCause, Feature, Lineages, NodeId, NodeName, Span, Timestamp,
-    TransferPhase, VolumeCopy, VolumeRef, WriterStatus,
+    AuditType, CopyId, CopyRole, DeletionCause, Feature, Lineages, NodeId, NodeName, Span,
+    Timestamp, TransferPhase, VolumeCopy, VolumeRef, WriterStatus,
 };
 
 use crate::{
@@ -30,7 +30,7 @@ const MAX_REPORT_DELAY: Span = Span::secs(10);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoveCopy {
     /// The copy.
-    pub id: String,
+    pub id: CopyId,
     /// The reason. Older members know only [`DeletionCause::Requested`].
     pub cause: DeletionCause,
     /// The node that has just seen that its volumes still exist. It cannot see those of other nodes,
@@ -41,7 +41,7 @@ pub struct RemoveCopy {
 impl RemoveCopy {
     /// Returns the removal of a whole copy, whatever has become of its volumes.
     #[must_use]
-    pub const fn new(id: String, cause: DeletionCause) -> Self {
+    pub const fn new(id: CopyId, cause: DeletionCause) -> Self {
         Self { id, cause, witness: None }
     }
 
@@ -85,8 +85,8 @@ impl RemoveCopy {
         for VolumeRef { id, deployment, .. } in audited {
             let mut facts = payload([
                 ("deployment", deployment.to_string()),
-                ("volume", id),
-                ("copy", self.id.clone()),
+                ("volume", id.into()),
+                ("copy", self.id.to_string()),
             ]);
             if self.cause != DeletionCause::Requested {
                 facts.insert("reason".to_owned(), self.cause.to_string());
@@ -279,7 +279,8 @@ pub(super) fn keep_previous(
     }
 
     let volumes: Vec<_> = replaced.iter().map(|(volume, _)| volume.clone()).collect();
-    let mut copy = VolumeCopy::new(&transfer.id, role_of_replaced(transfer), node, &volumes);
+    let mut copy =
+        VolumeCopy::new(transfer.previous_data(), role_of_replaced(transfer), node, &volumes);
     copy.taken_at = Some(transfer.changed_at);
     copy.attempted_at = tx.at();
     for (volume, record) in replaced {

@@ -36,7 +36,7 @@ fn a_witness_removes_only_its_own_volumes_from_a_copy() {
         }
     });
 
-    let mut removal = RemoveCopy::new("old".to_owned(), DeletionCause::Expired);
+    let mut removal = RemoveCopy::new("old".into(), DeletionCause::Expired);
     removal.witness = Some(SOURCE);
     rows.change(|tx| removal.apply(tx)).unwrap();
     assert_eq!(rows.copy("old").volumes, [volume("wal")]);
@@ -56,12 +56,12 @@ fn a_copy_cannot_be_removed_while_a_transfer_reads_or_writes_it() {
         let mut rows = VolumeRows::new();
         rows.put_copy(id, Previous, &["data"], Some(NOW));
         let clone = TransferOperation::Clone {
-            source_copy: Some("read".to_owned()),
+            source_copy: Some("read".into()),
             destination: CloneDestination::Volume(volume("clone")),
         };
         rows.put_transfer(clone, "written", |transfer| transfer.phase = phase);
 
-        let removal = RemoveCopy::new(id.to_owned(), DeletionCause::Requested);
+        let removal = RemoveCopy::new(id.into(), DeletionCause::Requested);
         assert_eq!(rows.change(|tx| removal.apply(tx)).is_err(), is_refused, "{id} {phase}");
     }
 }

@@ -2,7 +2,7 @@
 
 use jaco_model::{
     convert::{InvalidMessage, parse},
-    model::{NodeName, Span, StopCause, VolumeCopy, WriterStatus},
+    model::{CopyId, NodeName, Span, StopCause, VolumeCopy, WriterStatus},
     pb::{
         self,
         report_standby::{Empty, FenceDelay, Report},
@@ -21,7 +21,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReportStandby {
     /// The copy.
-    pub copy: String,
+    pub copy: CopyId,
     /// The reporting node.
     pub node: NodeName,
     /// The change.
@@ -109,7 +109,7 @@ impl Row for ReportStandby {
         };
 
         pb::ReportStandby {
-            copy: self.copy.clone(),
+            copy: self.copy.to_string(),
             node: self.node.to_string(),
             report: Some(report),
         }
@@ -125,7 +125,7 @@ impl Row for ReportStandby {
             Report::Suspended(is_suspended) => StandbyReport::Suspended(is_suspended),
         };
 
-        Ok(Self { copy: m.copy, node: parse("node", &m.node)?, report })
+        Ok(Self { copy: m.copy.into(), node: parse("node", &m.node)?, report })
     }
 }
 

@@ -11,7 +11,7 @@ use crate::{
 
 /// Returns whether the report of a node is accepted.
 fn report(rows: &mut VolumeRows, node: &str, report: StandbyReport) -> bool {
-    let command = ReportStandby { copy: "standing".to_owned(), node: name(node), report };
+    let command = ReportStandby { copy: "standing".into(), node: name(node), report };
     rows.change(|tx| command.apply(tx)).is_ok()
 }
 
