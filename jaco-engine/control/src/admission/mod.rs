@@ -75,9 +75,7 @@ pub(crate) use volumes::backup_choice::{
     BackupHistory, choose_default_backup, find_current_data, list_last_backed_up,
 };
 pub use volumes::commands::remove_volume;
-pub(crate) use volumes::commands::{
-    adopt_volumes, forget_volume, remove_volume_from, require_identity, require_lineages,
-};
+pub(crate) use volumes::commands::{adopt_volumes, forget_volume, remove_volume_from};
 pub(crate) use volumes::databases::WriterChange;
 pub use volumes::databases::starts_database;
 pub(crate) use volumes::owners::may_read_backup;

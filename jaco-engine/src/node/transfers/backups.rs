@@ -10,8 +10,8 @@ use base64::prelude::*;
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
-        BackedUpVolume, BackupChange, BackupRecipient, DeploymentName, Feature, VolumeBackup,
-        VolumeRef, transferred_volume_name,
+        BackedUpVolume, BackupChange, BackupRecipient, DeploymentName, VolumeBackup, VolumeRef,
+        transferred_volume_name,
     },
     sync::LockExt as _,
 };
@@ -101,19 +101,14 @@ fn describe_backup(state: &State, transfer: &Transfer, content: BackupContent) -
     backup.consistency = transfer.consistency;
     backup.images = state.list_writing_images(&transfer.volumes, &transfer.from);
 
-    if state.supports(Feature::DataLineage) {
-        backup.is_manual =
-            transfer.operation.as_backup().is_some_and(|operation| operation.is_manual);
-        backup.sequence = Some(state.index());
-        for BackedUpVolume { volume, .. } in &backup.volumes {
-            let lineage = match state.copy(&transfer.copy) {
-                Some(copy) => Some(copy.lineages.of(&volume.name)),
-                None => {
-                    state.live_volume(&volume.name, &transfer.from).map(|row| row.data_lineage())
-                }
-            };
-            backup.lineages.0.extend(lineage.map(|lineage| (volume.name.clone(), lineage)));
-        }
+    backup.is_manual = transfer.operation.as_backup().is_some_and(|operation| operation.is_manual);
+    backup.sequence = Some(state.index());
+    for BackedUpVolume { volume, .. } in &backup.volumes {
+        let lineage = match state.copy(&transfer.copy) {
+            Some(copy) => Some(copy.lineages.of(&volume.name)),
+            None => state.live_volume(&volume.name, &transfer.from).map(|row| row.data_lineage()),
+        };
+        backup.lineages.0.extend(lineage.map(|lineage| (volume.name.clone(), lineage)));
     }
 
     // A dump has no copy, and shows the start of this phase.

@@ -5,7 +5,7 @@
 
 use std::{fs, io, path::Path};
 
-use jaco_model::model::{Feature, Lineage, VolumeRef, is_in_memory};
+use jaco_model::model::{Lineage, VolumeRef, is_in_memory};
 use jaco_runtime::container::{Capability, EngineVolume};
 use jaco_state::{
     command::{Command, ExamineVolumes, VolumeFinding},
@@ -98,9 +98,7 @@ fn inspect(location: &str, volume: Option<&EngineVolume>) -> io::Result<Storage>
 impl NodeTransfers {
     /// Lists the rows of this node whose storage can be compared with them now.
     pub(super) fn list_examinable<'a>(&self, state: &'a State) -> Vec<&'a VolumeRecord> {
-        let is_possible = state.supports(Feature::DataLineage)
-            && self.runtime.capabilities().contains(&Capability::ExposeVolumes);
-        if !is_possible {
+        if !self.runtime.capabilities().contains(&Capability::ExposeVolumes) {
             return Vec::new();
         }
 

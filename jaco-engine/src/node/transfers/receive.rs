@@ -7,7 +7,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use jaco_control::rpc::VolumeChunks;
 use jaco_model::{
     error::ErrorCode,
-    model::{CopyId, Feature, Span, TransferPhase, transferred_volume_name},
+    model::{CopyId, Span, TransferPhase, transferred_volume_name},
 };
 use jaco_state::{
     command::TransferEvent,
@@ -224,10 +224,8 @@ impl NodeTransfers {
 
         let bytes = self.progress.sent_bytes(&transfer.id);
         let event = match &unpacked {
-            Ok(Some(warning)) if self.state().supports(Feature::DataLineage) => {
-                TransferEvent::Unpacked { bytes, warning: warning.clone() }
-            }
-            Ok(_) => {
+            Ok(Some(warning)) => TransferEvent::Unpacked { bytes, warning: warning.clone() },
+            Ok(None) => {
                 TransferEvent::Copied { age: Span(0), not_before: None, pause: Span(0), bytes }
             }
             Err(error) => TransferEvent::Fail(error.message().to_owned()),

@@ -9,7 +9,7 @@ use std::{io, sync::Arc};
 use jaco_control::rpc::{BackupListQuery, ProposedTarget};
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{BackupTarget, DeploymentName, Feature, VolumeBackup, VolumeBackupList},
+    model::{BackupTarget, DeploymentName, VolumeBackup, VolumeBackupList},
 };
 use jaco_state::state::covers;
 use jaco_volumes::{
@@ -121,8 +121,7 @@ impl NodeTransfers {
         let repository = self.name_target().join(&path);
 
         self.locate_backup(backup, &repository);
-        backup.is_on_network = self.state().supports(Feature::Exposure)
-            && self.open_target(&repository)?.is_on_network();
+        backup.is_on_network = self.open_target(&repository)?.is_on_network();
         Ok(())
     }
 

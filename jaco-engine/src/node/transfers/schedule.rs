@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use jaco_model::model::{CopyId, Feature, Node, Timestamp, VolumeCopy};
+use jaco_model::model::{CopyId, Node, Timestamp, VolumeCopy};
 use jaco_state::{
     assignment::trash_to_fill,
     command::{Command, RemoveCopy, StartTransfer},
@@ -30,7 +30,6 @@ struct SweepTrigger {
     tombstones: Vec<Tombstone>,
     /// A transfer may have come and gone between two states with the same copies.
     last_transfer_change: Option<Timestamp>,
-    has_tombstones: bool,
 }
 
 impl SweepTrigger {
@@ -43,7 +42,6 @@ impl SweepTrigger {
             copies: state.copies().filter(is_relevant).cloned().collect(),
             tombstones: state.tombstones_on(&own.name).cloned().collect(),
             last_transfer_change: state.transfers().map(|transfer| transfer.changed_at).max(),
-            has_tombstones: state.supports(Feature::DataLineage),
         }
     }
 }

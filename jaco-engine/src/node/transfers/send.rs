@@ -8,7 +8,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use jaco_control::rpc::{VolumeChunks, reach_volume_data};
 use jaco_model::{
     error::ErrorCode,
-    model::{CopyPolicy, Feature, Timestamp},
+    model::{CopyPolicy, Timestamp},
 };
 use jaco_runtime::reconcile::PauseError;
 use jaco_state::{
@@ -207,7 +207,7 @@ impl NodeTransfers {
         let not_before = phase.logged_at.after(timing.instant.duration_since(phase.seen));
         TransferEvent::Copied {
             age: timing.instant.elapsed().into(),
-            not_before: self.state().supports(Feature::CopyDates).then_some(not_before),
+            not_before: Some(not_before),
             pause: timing.pause.into(),
             bytes: self.progress.sent_bytes(&transfer.id),
         }

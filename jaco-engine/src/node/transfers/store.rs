@@ -10,7 +10,7 @@ use std::{
 };
 
 use jaco_model::model::{
-    COPIES_VOLUME_PREFIX, CopyId, DiskFaultKind, Feature, VolumeRef, transferred_volume_name,
+    COPIES_VOLUME_PREFIX, CopyId, DiskFaultKind, VolumeRef, transferred_volume_name,
 };
 use jaco_runtime::container::{Capability, EngineVolume, VolumeRequest};
 use jaco_state::state::CopyOrigin;
@@ -110,9 +110,7 @@ impl NodeTransfers {
             TransferError::fail(format!("the volume {location} does not exist on {node}"))
         })?;
 
-        // An earlier version could not install the copy of a bound volume.
-        let is_supported = self.state().supports(Feature::DataLineage);
-        let bound = volume.find_bound_directory().filter(|_| is_supported);
+        let bound = volume.find_bound_directory();
         volume.path.or(bound).ok_or_else(|| {
             let cause = self.explain_unreachable_volume();
             TransferError::fail(format!(

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fs, io, path::Path};
 
-use jaco_model::model::{CopyId, CopyRole, Feature, VolumeCopy};
+use jaco_model::model::{CopyId, CopyRole, VolumeCopy};
 use jaco_state::{
     command::{Command, ReportStore},
     state::State,
@@ -46,10 +46,6 @@ fn is_gone(store: &Path, copy: &VolumeCopy) -> bool {
 
 impl NodeTransfers {
     pub(super) async fn report_vanished(&self, state: &State) -> Result<(), TransferError> {
-        if !state.supports(Feature::Exposure) {
-            return Ok(());
-        }
-
         let mut report = ReportStore::new(self.api.node.clone());
         report.vanished = self.list_vanished_copies(state).await?;
         report.vanished_repositories = self.list_vanished_repositories(state);

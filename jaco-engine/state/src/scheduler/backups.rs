@@ -1,7 +1,7 @@
 //! Plans backups of volumes, and decides when they are due.
 
 use jaco_model::model::{
-    Feature, Node, Replica, ReplicaState, Timestamp, Timetable, VolumeBackupStatus, VolumeRef,
+    Node, Replica, ReplicaState, Timestamp, Timetable, VolumeBackupStatus, VolumeRef,
 };
 
 use super::transfers::{MAX_RETRY_DELAY, choose_copy_node};
@@ -20,10 +20,7 @@ pub fn plan_backup(
 ) -> Transfer {
     let volume = state.volume_ref(record);
     let mut group = state.owned_group(record);
-    let mut archived = Vec::new();
-    if state.supports(Feature::DataLineage) {
-        archived = state.instant_group(record).volumes;
-    }
+    let mut archived = state.instant_group(record).volumes;
     // No service connects the volumes of a deleted deployment.
     if group.services.is_empty() && archived.contains(&volume) {
         group.volumes.clone_from(&archived);

@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    CopyConsistency, Feature, Intent, Node, NodeCondition, Replica, StopCause, Timestamp,
-    TransferPhase, VolumeCopy, WriterStatus,
+    CopyConsistency, Intent, Node, NodeCondition, Replica, StopCause, Timestamp, TransferPhase,
+    VolumeCopy, WriterStatus,
 };
 
 use super::{
@@ -17,6 +17,7 @@ use super::{
 use crate::{
     command::StandbyReport,
     state::{State, Transfer, TransferOperation},
+    version_gate::has_outdated_member,
 };
 
 /// The delay after the last update of a copy has failed while somebody waits for it.
@@ -78,7 +79,8 @@ pub fn plan_standby<'a>(
     own: &Node,
     facts: StandbyFacts<'_>,
 ) -> Vec<(&'a VolumeCopy, StandbyStep)> {
-    if !state.supports(Feature::StandbyStatus) {
+    // The node could record none of its steps.
+    if has_outdated_member(state) {
         return Vec::new();
     }
 
@@ -109,7 +111,7 @@ pub fn owes_final_update(state: &State, node: &Node) -> bool {
             && find_missing(state, &copy.volumes).is_none()
     };
 
-    state.supports(Feature::StandbyStatus)
+    !has_outdated_member(state)
         && node.condition.holds_replicas()
         && state.standing_copies_from(node.id).any(is_owed)
 }

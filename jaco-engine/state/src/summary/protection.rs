@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    CopyRole, ExpectedLoss, FailoverPolicy, Feature, Node, NodeCondition, OperatorAction,
-    ProtectionGap, ProtectionLimit, Remedy, Replica, StopCause, Timestamp, VolumeBackupStatus,
-    VolumeCopy, VolumeExposure, VolumeRef, WriterStatus,
+    CopyRole, ExpectedLoss, FailoverPolicy, Node, NodeCondition, OperatorAction, ProtectionGap,
+    ProtectionLimit, Remedy, Replica, StopCause, Timestamp, VolumeBackupStatus, VolumeCopy,
+    VolumeExposure, VolumeRef, WriterStatus,
 };
 
 use crate::{
@@ -168,9 +168,6 @@ pub(super) fn list_recoveries(state: &State, replica: &Replica) -> Vec<Remedy> {
 
 fn advise_recovery(state: &State, replica: &Replica, node: &Node) -> Option<RecoveryAdvice> {
     let is_down = node.condition == NodeCondition::Down;
-    if !is_down && !state.supports(Feature::StandbyStatus) {
-        return None;
-    }
     if leaves_without_data(state, replica, node) {
         let outlook = "it is disposable, so it is about to start empty on another node";
         return Some(RecoveryAdvice { outlook: Some(outlook.to_owned()), remedy: None });
@@ -211,14 +208,7 @@ fn advise_without_failover(state: &State, replica: &Replica) -> Option<RecoveryA
         return Some(RecoveryAdvice { outlook: Some(outlook), remedy: None });
     }
 
-    let action = if state.supports(Feature::ApplicationRecovery) {
-        OperatorAction::RestoreLost { deployment: volume.deployment.clone() }
-    } else if state.backup_policy(volume).is_dump {
-        let outlook = format!("`jaco volume export {} --dump` returns its last dump", volume.id);
-        return Some(RecoveryAdvice { outlook: Some(outlook), remedy: None });
-    } else {
-        OperatorAction::Restore { volume: volume.id.clone() }
-    };
+    let action = OperatorAction::RestoreLost { deployment: volume.deployment.clone() };
     let effect = match state.find_own_backup(&volume.name) {
         Some(time) => format!("starts it on its last backup, and loses the writes since {time}"),
         None => "starts it on a backup, but the newest is of data that was replaced".to_owned(),

@@ -2,22 +2,20 @@
 
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{DeploymentName, Feature, Node, NodeId, Principal, VolumeName, key_of_directory},
+    model::{DeploymentName, Node, NodeId, Principal, VolumeName, key_of_directory},
 };
 use jaco_state::{
-    command::{
-        AdoptVolumes, Command, ForgetVolume, NoteVolumes, VolumeRemoval, can_remove_left_volumes,
-    },
+    command::{AdoptVolumes, Command, ForgetVolume, NoteVolumes, VolumeRemoval},
     state::{State, StorageCondition, VolumeRecord, is_host_path},
 };
 
-use crate::admission::{Inventories, NodeInventory, OUTDATED_NODES_HINT, permit_change};
+use crate::admission::{Inventories, NodeInventory, permit_change};
 
 /// Removes a volume from every node that has it. Returns a command for each of these nodes. `apply`
 /// checks if the volume is used.
 ///
 /// # Errors
-/// `volume_not_found`, `permission_denied`, `version_mismatch`.
+/// `volume_not_found`, `permission_denied`.
 pub fn remove_volume(
     state: &State,
     who: &Principal,
@@ -36,9 +34,6 @@ pub(crate) fn remove_volume_from(
     force: bool,
 ) -> Result<Vec<(NodeId, Command)>, ApiError> {
     let records = find_changeable(state, who, name, node)?;
-    if !can_remove_left_volumes(state) {
-        return Err(outdated("remove single volumes"));
-    }
     let command = |record: &VolumeRecord| {
         let node = record.volume.node;
         let removal = Some(VolumeRemoval { volume: record.volume.name.clone(), force });
@@ -50,7 +45,7 @@ pub(crate) fn remove_volume_from(
 /// Removes the rows of a volume and leaves its data alone. Returns a command for each node.
 ///
 /// # Errors
-/// `volume_not_found`, `permission_denied`, `version_mismatch`.
+/// `volume_not_found`, `permission_denied`.
 pub(crate) fn forget_volume(
     state: &State,
     who: &Principal,
@@ -71,7 +66,6 @@ pub(crate) fn forget_volume(
         )]);
     }
     let records = find_changeable(state, who, name, node)?;
-    require_identity(state, "forget volumes")?;
     let command = |record: &VolumeRecord| {
         let name = record.volume.name.clone();
         let node = record.volume.node;
@@ -137,33 +131,6 @@ pub(crate) fn adopt_volumes(
     };
     let volumes = names.iter().map(adopt).collect::<Result<_, ApiError>>()?;
     Ok(Command::AdoptVolumes(AdoptVolumes { volumes }))
-}
-
-/// Checks that every member knows the identity of volumes.
-///
-/// # Errors
-/// `version_mismatch`.
-pub(crate) fn require_identity(state: &State, action: &str) -> Result<(), ApiError> {
-    if !state.supports(Feature::VolumeIdentity) {
-        return Err(outdated(action));
-    }
-    Ok(())
-}
-
-/// Checks that every member has the rules for data of 0.1.3.
-///
-/// # Errors
-/// `version_mismatch`.
-pub(crate) fn require_lineages(state: &State, action: &str) -> Result<(), ApiError> {
-    if !state.supports(Feature::DataLineage) {
-        return Err(outdated(action));
-    }
-    Ok(())
-}
-
-pub(super) fn outdated(action: &str) -> ApiError {
-    let message = format!("some nodes run a version that cannot {action}");
-    ApiError::new(ErrorCode::VersionMismatch, message).with("hint", OUTDATED_NODES_HINT)
 }
 
 fn unknown(name: &str) -> ApiError {

@@ -37,8 +37,7 @@ use jaco_manifest::{Diagnostic, StorageBindings, StorageRequest};
 use jaco_model::{
     error::ApiError,
     model::{
-        DeploymentDefinition, DeploymentName, Digest, Feature, Hazard, Mount, NodeId, ServiceName,
-        VolumeId,
+        DeploymentDefinition, DeploymentName, Digest, Hazard, Mount, NodeId, ServiceName, VolumeId,
     },
 };
 use jaco_state::{
@@ -92,7 +91,7 @@ impl<'a> StorageChoice<'a> {
         facts: &'a StorageFacts,
     ) -> Self {
         let mut bindings = StorageBindings::default();
-        bindings.describe = state.supports(Feature::VolumeIdentity);
+        bindings.describe = true;
         let records = Vec::new();
         let aliases = BTreeMap::new();
         let warnings = Vec::new();

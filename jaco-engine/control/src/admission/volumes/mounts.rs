@@ -79,13 +79,7 @@ impl StorageChoice<'_> {
         mount: &PathMount,
         paths: &[PathMount],
     ) -> Result<Option<&'s PathStore>, ApiError> {
-        let encloses = |store: &&PathStore| {
-            if self.bindings.describe {
-                path_below(&mount.path, &store.path).is_some()
-            } else {
-                store.path == mount.path
-            }
-        };
+        let encloses = |store: &&PathStore| path_below(&mount.path, &store.path).is_some();
         let Some(store) = stores.iter().filter(encloses).max_by_key(|store| depth(&store.path))
         else {
             return Ok(None);
@@ -157,13 +151,8 @@ impl StorageChoice<'_> {
     fn create_store(&self, mount: &PathMount) -> Option<PathStore> {
         let location = match &mount.proposal {
             PathProposal::Host(node, path) => StoreLocation::Host(node.clone(), path.clone()),
-            PathProposal::Volume(proposed) => {
-                // A member that runs 0.1.1 finds the volume only by the client's key.
-                let key = if self.bindings.describe {
-                    key_of_directory(&mount.path)
-                } else {
-                    proposed.clone()
-                };
+            PathProposal::Volume(_) => {
+                let key = key_of_directory(&mount.path);
                 let name = VolumeSpec::engine_name(self.deployment, &key);
                 StoreLocation::Volume { key, name, options: BTreeMap::new() }
             }
@@ -192,10 +181,6 @@ impl StorageChoice<'_> {
         paths: &[PathMount],
     ) -> Vec<(&'s PathStore, String)> {
         let mut overlays = Vec::new();
-        if !self.bindings.describe {
-            return overlays;
-        }
-
         for inner in stores {
             let Some(rest) = path_below(&inner.path, &mount.path).filter(|rest| !rest.is_empty())
             else {

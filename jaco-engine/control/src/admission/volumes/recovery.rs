@@ -2,7 +2,7 @@
 
 use jaco_model::{
     error::{ApiError, ErrorSubcode},
-    model::{CopyRole, Feature, NodeCondition, Timestamp, VolumeCopy, VolumeRef},
+    model::{CopyRole, NodeCondition, Timestamp, VolumeCopy, VolumeRef},
 };
 use jaco_state::{
     scheduler::{backups, failover::plan_failover},
@@ -36,7 +36,7 @@ impl<'a> TransferPlanner<'a> {
 
         let mut transfer = backups::plan_backup(state, record, node, self.seed, now);
         if let Some(backup) = transfer.operation.as_backup_mut() {
-            backup.is_manual = state.supports(Feature::DataLineage);
+            backup.is_manual = true;
         }
         permit_volumes(state, self.who, &transfer.volumes)?;
         Ok(transfer)
@@ -59,10 +59,8 @@ impl<'a> TransferPlanner<'a> {
         {
             return Err(refuse_without_copy(id, None));
         }
-        let has_lost_engine = state.supports(Feature::StandbyStatus)
-            && state
-                .node_named(&from)
-                .is_some_and(|node| node.condition == NodeCondition::Degraded);
+        let has_lost_engine =
+            state.node_named(&from).is_some_and(|node| node.condition == NodeCondition::Degraded);
         if !state.is_down(&from) && !has_lost_engine {
             return Err(refuse(
                 ErrorSubcode::SourceNotDown,
@@ -108,11 +106,7 @@ impl<'a> TransferPlanner<'a> {
         lacking.retain(|volume| copy.find_volume(&volume.name).is_none());
 
         let is_usable = copy.taken_at.is_some() && !state.is_down(&copy.node);
-        if lacking.is_empty()
-            || !is_usable
-            || !state.is_down(&node)
-            || !state.supports(Feature::DataLineage)
-        {
+        if lacking.is_empty() || !is_usable || !state.is_down(&node) {
             return None;
         }
         Some(format!(
@@ -143,7 +137,7 @@ impl<'a> TransferPlanner<'a> {
 
         let is_lost = state.find_placeholder(name).is_some()
             || state.used_volume(name).is_none_or(|own| own.condition == StorageCondition::Missing);
-        if !is_lost || !state.supports(Feature::DataLineage) {
+        if !is_lost {
             return Ok(None);
         }
         if let Some(promotable) = state.find_promotable_copy(name) {

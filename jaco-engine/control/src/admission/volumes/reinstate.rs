@@ -11,7 +11,6 @@ use jaco_state::{
 };
 
 use super::{
-    commands::require_lineages,
     transfers::{PlannedTransfer, TransferPlanner, find_copied, permit_volumes, refuse},
     trash::list_trash,
 };
@@ -23,7 +22,6 @@ impl<'a> TransferPlanner<'a> {
         id: &str,
         copy: Option<&CopyId>,
     ) -> Result<PlannedTransfer, ApiError> {
-        require_lineages(self.state, "keep deleted volumes in a trash")?;
         let mut trash = list_trash(self.state, self.who);
         trash
             .retain(|own| own.find_volume(id).is_some() && copy.is_none_or(|copy| *copy == own.id));
@@ -54,7 +52,6 @@ impl<'a> TransferPlanner<'a> {
     /// Plans to turn a volume in a copy into the volume, together with those that belong to it.
     pub(crate) fn plan_reinstatement(&self, id: &str, copy: &CopyId) -> Result<Transfer, ApiError> {
         let state = self.state;
-        require_lineages(state, "restore copies")?;
         let (copy, named) = find_copied(state, self.who, copy, id)?;
 
         let replaced = self.find_replaced(named);

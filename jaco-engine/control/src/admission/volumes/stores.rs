@@ -180,7 +180,7 @@ impl StorageChoice<'_> {
         // A directory whose row was forgotten, or whose node was removed, is chosen again.
         let deployment = self.state.deployment(self.deployment);
         let runs = deployment.is_some_and(|row| row.phase == DeploymentPhase::Running);
-        if !runs && self.bindings.describe {
+        if !runs {
             candidates.retain(|StoreCandidate { name, .. }| {
                 !is_host_path(name) || self.has_confirmed_record(name)
             });

@@ -5,9 +5,8 @@ use std::num::NonZeroU32;
 use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
-        CopyId, CopyRole, DeletionCause, DeploymentName, Feature, Node, NodeName, Principal,
-        VolumeCopy, VolumeId, VolumeKind, VolumeName, VolumeRef, VolumeSpec, key_of_directory,
-        shares_data,
+        CopyId, CopyRole, DeletionCause, DeploymentName, Node, NodeName, Principal, VolumeCopy,
+        VolumeId, VolumeKind, VolumeName, VolumeRef, VolumeSpec, key_of_directory, shares_data,
     },
 };
 use jaco_state::{
@@ -19,7 +18,7 @@ use jaco_state::{
 };
 
 use super::{
-    commands::{find_changeable, find_planned, outdated, require_lineages},
+    commands::{find_changeable, find_planned},
     owners::may_read_copy,
 };
 use crate::admission::{permit_change, permit_unlimited};
@@ -156,13 +155,6 @@ pub(crate) struct TransferPlanner<'a> {
 }
 
 impl<'a> TransferPlanner<'a> {
-    pub(crate) fn require_feature(&self) -> Result<(), ApiError> {
-        if !self.state.supports(Feature::VolumeTransfers) {
-            return Err(outdated("transfer volumes"));
-        }
-        Ok(())
-    }
-
     /// Finds the volume that services use.
     pub(crate) fn find(&self, id: &str, option: NodeOption) -> Result<&'a VolumeRecord, ApiError> {
         let node = match option {
@@ -421,7 +413,6 @@ impl<'a> TransferPlanner<'a> {
 
     /// Adds the volumes to an export that must be of one instant with its own.
     pub(crate) fn extend_export(&self, transfer: &mut Transfer) -> Result<(), ApiError> {
-        require_lineages(self.state, "export several volumes together")?;
         let companions = self.list_companions(transfer);
         permit_volumes(self.state, self.who, &companions)?;
 
@@ -439,7 +430,7 @@ impl<'a> TransferPlanner<'a> {
         let state = self.state;
         let Some(first) = transfer.filled_volumes().first().cloned() else { return };
         let keeps_key = first.id.key() == transfer.volumes[0].id.key();
-        if !keeps_key || !state.supports(Feature::DataLineage) {
+        if !keeps_key {
             return;
         }
 

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use jaco_model::{
     delay::backoff,
     error::ApiError,
-    model::{BackupTarget, Feature, NodeId, Timestamp},
+    model::{BackupTarget, NodeId, Timestamp},
 };
 use jaco_raft::clock::Clock;
 use jaco_state::{
@@ -86,7 +86,7 @@ impl Task for FormerBackups {
 
     async fn pass(&mut self, state: Arc<State>) -> Result<Option<Timestamp>, ApiError> {
         let now = self.clock.now();
-        if !state.is_recently_restored(now) || !state.supports(Feature::Exposure) {
+        if !state.is_recently_restored(now) {
             return Ok(None);
         }
 

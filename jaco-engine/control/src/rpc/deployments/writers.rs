@@ -1,7 +1,7 @@
 //! Finds out whether a rollback or a change of replica counts starts a second database server.
 
 use jaco_manifest::Diagnostic;
-use jaco_model::model::{DeploymentDefinition, Feature};
+use jaco_model::model::DeploymentDefinition;
 use jaco_state::{
     command::{Command, ScaleDeployment},
     state::State,
@@ -42,12 +42,9 @@ pub(super) async fn find_hazards(
         return Vec::new();
     }
 
-    let mut found = None;
-    if state.supports(Feature::VolumeIdentity) {
-        let query = VolumeQuery { deployment: Some(deployment.clone()), measure: false };
-        found = Some(inventories::ask_nodes(api, membership, &query).await);
-    }
-    change.find_hazards(found.as_ref())
+    let query = VolumeQuery { deployment: Some(deployment.clone()), measure: false };
+    let found = inventories::ask_nodes(api, membership, &query).await;
+    change.find_hazards(Some(&found))
 }
 
 /// Changes the replica counts in a manifest. A sidecar follows its main service.

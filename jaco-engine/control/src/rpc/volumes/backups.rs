@@ -9,19 +9,19 @@ use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
-        BackupChange, BackupTarget, DeploymentName, Feature, Node, Principal, VolumeBackup,
+        BackupChange, BackupTarget, DeploymentName, Node, Principal, VolumeBackup,
         VolumeBackupList, VolumeId,
     },
     pb,
 };
-use jaco_state::{command::RecordBackupChange, state::State};
+use jaco_state::{command::RecordBackupChange, state::State, version_gate::OutdatedMembers};
 use tokio::time::timeout;
 
 use super::data::{BackupListQuery, VolumeData, reach_volume_data};
 use crate::{
     admission::{
         BackupHistory, VisibleDeployments, find_current_data, list_last_backed_up, may_read_backup,
-        permit_change, permit_purge, require_lineages,
+        permit_change, permit_purge,
     },
     rpc::{Api, nodes::ask::with_time_limit},
 };
@@ -199,7 +199,11 @@ pub(super) async fn change(
     who: &Principal,
     request: &pb::ChangeBackupRequest,
 ) -> Result<RecordBackupChange, ApiError> {
-    require_lineages(state, "keep or delete single backups")?;
+    // The repository changes before the gate sees the command.
+    if let Some(members) = OutdatedMembers::find(state) {
+        return Err(members.into());
+    }
+
     let change = parse("change", &request.change)?;
     let id = request.volume.as_str();
     let BackupSubject { owner, name } = identify(state, id)?;
@@ -275,10 +279,7 @@ pub(in crate::rpc) async fn refuse_departure(
     let mut ids: BTreeSet<VolumeId> = statuses.map(|status| status.volume.id.clone()).collect();
 
     // The repositories know more: the backups of deleted volumes, and directories that nodes share.
-    if state.supports(Feature::VolumeTransfers)
-        && let Ok(Ok(own)) =
-            timeout(DEPARTURE_TIMEOUT, list_on_node(api, state, node, &query)).await
-    {
+    if let Ok(Ok(own)) = timeout(DEPARTURE_TIMEOUT, list_on_node(api, state, node, &query)).await {
         let mut others = Vec::new();
         if !own.backups.is_empty() {
             others =

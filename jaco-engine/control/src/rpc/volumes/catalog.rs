@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jaco_model::{
     error::{ApiError, ErrorSubcode},
     model::{
-        BackupTarget, DeploymentName, Feature, NodeName, Principal, Timestamp, VolumeBackup,
+        BackupTarget, DeploymentName, NodeName, Principal, Timestamp, VolumeBackup,
         VolumeBackupList,
     },
 };
@@ -163,12 +163,6 @@ fn choose_among(
         (None, Some(_)) => (*newest, None),
         (None, None) => choose_default_backup(state, &history, newest, recorded)?,
     };
-
-    if backup.is_dump && !query.is_dump && !state.supports(Feature::ApplicationRecovery) {
-        let hint = format!("pipe `jaco volume export {id} --dump` into the database's client");
-        return Err(refuse(ErrorSubcode::BackupIsDump, format!("the backup of {id} is a dump"))
-            .with("hint", hint));
-    }
 
     permit_volumes(state, who, backup.volumes.iter().map(|stored| &stored.volume))?;
     let volume_name = backup.find_volume(id).map_or(&name, |stored| &stored.volume.name).clone();

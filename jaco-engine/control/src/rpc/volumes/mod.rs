@@ -16,9 +16,7 @@ use std::sync::Arc;
 
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{
-        DeletionCause, Feature, Node, NodeId, PortSummary, Principal, VolumeDetails, VolumeState,
-    },
+    model::{DeletionCause, Node, NodeId, PortSummary, Principal, VolumeDetails, VolumeState},
     pb::{self, resources_server},
 };
 use jaco_state::{
@@ -44,8 +42,7 @@ impl resources_server::Resources for ResourceService {
         let (membership, _) = self.0.state()?;
 
         let mut inventories = Inventories::new();
-        if request.get_ref().measure && membership.state.newest().supports(Feature::VolumeIdentity)
-        {
+        if request.get_ref().measure {
             let query = VolumeQuery { deployment: None, measure: true };
             inventories = inventories::ask_nodes(&self.0, &membership, &query).await;
         }
@@ -99,7 +96,6 @@ impl resources_server::Resources for ResourceService {
         let who = caller(&request)?;
         let pb::AdoptVolumesRequest { names, node, request_id } = request.into_inner();
         let (membership, state) = self.0.state()?;
-        admission::require_identity(&state, "adopt volumes")?;
 
         let node = &*nodes::named(&state, &node)?;
         let inventory =

@@ -13,7 +13,7 @@ use jaco_state::state::{Transfer, TransferOperation, VolumeRecord};
 use super::{data::reach_volume_data, transfers::TransferService};
 use crate::admission::{
     NodeOption, PlannedTransfer, TransferPlanner, check_transfer_options, permit_unlimited,
-    permit_volumes, require_lineages,
+    permit_volumes,
 };
 
 fn refuse_volumes() -> ApiError {
@@ -27,7 +27,6 @@ impl TransferService {
         planner: &TransferPlanner<'_>,
         request: &pb::StartTransfersRequest,
     ) -> Result<Vec<PlannedTransfer>, ApiError> {
-        planner.require_feature()?;
         let kind = parse("kind", &request.kind)?;
         check_transfer_options(kind, request)?;
 
@@ -65,11 +64,7 @@ impl TransferService {
             }
             TransferKind::Import => {
                 let strip_components = NonZeroU32::new(request.strip_components);
-                let import = planner.plan_import(id, &self.0.node, strip_components)?;
-                if strip_components.is_some() {
-                    require_lineages(planner.state, "strip directories from an archive")?;
-                }
-                import.into()
+                planner.plan_import(id, &self.0.node, strip_components)?.into()
             }
             TransferKind::Clone => {
                 let destination = request.destination.as_deref().ok_or_else(refuse_volumes)?;

@@ -3,7 +3,7 @@
 use futures::future::join_all;
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{BackupTarget, DeploymentName, Exposure, Feature, Principal},
+    model::{BackupTarget, DeploymentName, Exposure, Principal},
     pb::{self, protection_server::Protection},
 };
 use jaco_state::{
@@ -20,7 +20,7 @@ use super::{
     transfers::TransferService,
 };
 use crate::{
-    admission::{VisibleDeployments, permit_change, permit_unlimited, require_feature},
+    admission::{VisibleDeployments, permit_change, permit_unlimited},
     backup::{exposure::assess_cluster, schedule},
     rpc::{nodes::ask::with_time_limit, transport::gate::caller},
 };
@@ -50,7 +50,6 @@ impl Protection for TransferService {
     ) -> Result<Response<pb::StartDrillsResponse>, Status> {
         let who = caller(&request)?;
         let (membership, state) = self.0.state()?;
-        require_feature(&state, Feature::ApplicationRecovery, "drills")?;
 
         let names = choose_drilled(&state, &who, &request.get_ref().deployments)?;
         for name in &names {
@@ -68,7 +67,6 @@ impl Protection for TransferService {
     ) -> Result<Response<pb::TryTargetResponse>, Status> {
         permit_unlimited(&caller(&request)?)?;
         let (_, state) = self.0.state()?;
-        require_feature(&state, Feature::Exposure, "tests of new targets")?;
         if state.backup_settings().recipients.is_empty() {
             let message = "backups need a recovery key, and the cluster has none";
             return Err(ApiError::new(ErrorCode::RecoveryKeyMissing, message).into());

@@ -3,7 +3,7 @@
 use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
-    model::{DeletionCause, DeploymentName, Feature, Principal, VolumeBackup},
+    model::{DeletionCause, DeploymentName, Principal, VolumeBackup},
     pb::{self, volume_recovery_server::VolumeRecovery, volume_transfers_server::VolumeTransfers},
 };
 use jaco_state::command::{Command, Outcome, PurgeVolumes};
@@ -30,7 +30,6 @@ impl VolumeRecovery for TransferService {
     ) -> Result<Response<pb::ListTrashResponse>, Status> {
         let who = caller(&request)?;
         let (_, state) = self.0.state()?;
-        admission::require_lineages(&state, "keep deleted volumes in a trash")?;
 
         let trash = admission::list_trash(&state, &who).into_iter();
         let copies = trash.map(|copy| copy.clone().into()).collect();
@@ -78,9 +77,7 @@ impl VolumeRecovery for TransferService {
         let purges = match admission::purge_volume(&state, &who, &name, node) {
             // The name may be a copy's id.
             Err(error) if error.code == ErrorCode::VolumeNotFound => {
-                let has_trash = state.supports(Feature::DataLineage);
-                let cause =
-                    if has_trash { DeletionCause::Purged } else { DeletionCause::Requested };
+                let cause = DeletionCause::Purged;
                 let removal = admission::remove_copy(&state, &who, &name, node, cause)?;
                 membership.submit(&who, &request_id, removal.ok_or(error)?).await?;
                 return Ok(Response::new(pb::RemoveVolumeResponse {}));
@@ -114,14 +111,11 @@ impl VolumeRecovery for TransferService {
 }
 
 /// Submits a purge after the deletion that it concerns. If it is lost, the data stays in the trash.
-/// A cluster with older members has no trash.
 async fn submit_purge(
     membership: &Membership,
     who: &Principal,
     purge: PurgeVolumes,
 ) -> Result<(), ApiError> {
-    if membership.state.newest().supports(Feature::DataLineage) {
-        membership.submit(who, "", Command::PurgeVolumes(purge)).await?;
-    }
+    membership.submit(who, "", Command::PurgeVolumes(purge)).await?;
     Ok(())
 }

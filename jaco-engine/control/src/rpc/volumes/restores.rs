@@ -2,7 +2,7 @@
 
 use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
-    model::{DeploymentName, Feature, Timestamp, VolumeRef},
+    model::{DeploymentName, Timestamp, VolumeRef},
     pb,
 };
 use jaco_state::state::{State, Transfer};
@@ -11,9 +11,7 @@ use super::{
     catalog::{BackupCatalog, BackupQuery, ChosenBackup},
     transfers::TransferService,
 };
-use crate::admission::{
-    PlannedTransfer, RestoreSelection, TransferPlanner, permit_change, require_feature,
-};
+use crate::admission::{PlannedTransfer, RestoreSelection, TransferPlanner, permit_change};
 
 /// A restore whose volumes are being chosen.
 #[derive(Default)]
@@ -90,10 +88,8 @@ impl TransferService {
         let selection =
             planner.select_restored(&volume_name, &backup, destination, &self.0.node)?;
         let mut draft = RestoreDraft { selection, warnings: Vec::from_iter(warning) };
-        if state.supports(Feature::ApplicationRecovery) {
-            let stranded = planner.list_stranded(&draft.selection.list_volumes());
-            draft.add_newest(state, &mut catalog, stranded, at).await?;
-        }
+        let stranded = planner.list_stranded(&draft.selection.list_volumes());
+        draft.add_newest(state, &mut catalog, stranded, at).await?;
         self.place_restore(planner, draft, request, &[]).await
     }
 
@@ -107,7 +103,6 @@ impl TransferService {
     ) -> Result<Vec<PlannedTransfer>, ApiError> {
         let state = planner.state;
         permit_change(planner.who, deployment)?;
-        require_feature(state, Feature::ApplicationRecovery, "restores of whole deployments")?;
         if state.deployment(deployment).is_none() {
             let message = format!("there is no deployment {deployment}");
             let hint = "`jaco volume backups` lists the volumes of deleted ones; restore those \

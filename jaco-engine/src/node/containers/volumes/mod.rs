@@ -10,7 +10,7 @@ use std::{
 };
 
 use jaco_control::rpc::Membership;
-use jaco_model::model::{Actor, Feature, Intent, PATH_VOLUME_PREFIX, ReplicaId};
+use jaco_model::model::{Actor, Intent, PATH_VOLUME_PREFIX, ReplicaId};
 use jaco_raft::retry::Backoff;
 use jaco_runtime::reconcile::MountedVolumes;
 use jaco_state::{
@@ -29,7 +29,7 @@ pub(crate) async fn report_volumes(
     loop {
         let newest = state.newest();
         let replicas = changed_volumes(&newest, &membership, &mounted.borrow_and_update());
-        if !replicas.is_empty() && newest.supports(Feature::AnonymousVolumes) {
+        if !replicas.is_empty() {
             let actor = Actor::system(Some(membership.name.clone()));
             let note = NoteVolumes { node: membership.id, replicas, removal: None };
             let command = Command::NoteVolumes(note);

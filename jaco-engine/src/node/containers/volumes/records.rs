@@ -9,7 +9,7 @@ use std::{
 
 use jaco_control::admission::{VolumeCreator, VolumeQuery, open_definition, pinned_host_paths};
 use jaco_model::model::{
-    Actor, AssignedVolumes, Assignment, DeploymentName, FILE_VOLUME_PREFIX, Feature, Report,
+    Actor, AssignedVolumes, Assignment, DeploymentName, FILE_VOLUME_PREFIX, Report,
     unnamed_file_path,
 };
 use jaco_raft::retry::Backoff;
@@ -45,15 +45,13 @@ impl NodeVolumes {
         loop {
             let state = states.newest();
             let assignment = assignments.borrow_and_update().clone();
-            if state.supports(Feature::VolumeIdentity) {
-                if !is_compared {
-                    is_compared = self.compare_records(&state).await;
-                }
-                self.record_written_files(&state, assignment.as_deref(), &mut files).await;
+            if !is_compared {
+                is_compared = self.compare_records(&state).await;
             }
+            self.record_written_files(&state, assignment.as_deref(), &mut files).await;
             let is_removed = self.remove_adopted(&state).await;
 
-            let is_done = is_removed && (is_compared || !state.supports(Feature::VolumeIdentity));
+            let is_done = is_removed && is_compared;
             if !is_done {
                 tokio::time::sleep(backoff.pause()).await;
                 continue;

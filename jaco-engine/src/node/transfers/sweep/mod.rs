@@ -10,8 +10,8 @@ use std::{
 };
 
 use jaco_model::model::{
-    CopyId, CopyRole, DeletionCause, DeploymentName, Digest, Feature, NodeName, Timestamp,
-    VolumeCopy, VolumeId, VolumeRef, transferred_volume_name,
+    CopyId, CopyRole, DeletionCause, DeploymentName, Digest, NodeName, Timestamp, VolumeCopy,
+    VolumeId, VolumeRef, transferred_volume_name,
 };
 use jaco_state::{
     command::{Command, ReportStore},
@@ -39,8 +39,6 @@ enum Permit {
     Tombstone(DeletionCause),
     /// It has only block hashes, or no file at all.
     NoData,
-    /// It has no row, and there are members before 0.1.3, for which the state has no tombstones.
-    OlderMembers,
 }
 
 /// What a node does with a directory.
@@ -76,11 +74,7 @@ fn judge<'a>(state: &'a State, node: &NodeName, name: &str) -> Verdict<'a> {
     if is_of_transfer || state.volumes_bound_for(&id).next().is_some() {
         return Verdict::Keep;
     }
-    if state.supports(Feature::DataLineage) {
-        Verdict::Unknown
-    } else {
-        Verdict::Delete(Permit::OlderMembers)
-    }
+    Verdict::Unknown
 }
 
 /// One pass over a store.
@@ -112,18 +106,10 @@ impl Sweep<'_> {
                 _ => write_description(directory, copy)?,
             },
             Verdict::Keep => {}
-            Verdict::Delete(Permit::OlderMembers) if self.may_predate_restore(directory) => {}
             Verdict::Delete(permit) => delete(directory, permit)?,
             Verdict::Unknown => self.report_unknown(directory, name.into())?,
         }
         Ok(())
-    }
-
-    fn may_predate_restore(&self, directory: &Path) -> bool {
-        let restored_at = self.state.restored_at();
-        let modified = fs::metadata(directory).and_then(|status| status.modified());
-        self.state.is_recently_restored(self.now)
-            && modified.is_ok_and(|at| at < restored_at.to_system_time())
     }
 
     fn report_unknown(&mut self, directory: &Path, mut id: CopyId) -> Result<(), CopyError> {

@@ -1,5 +1,3 @@
-use std::time::{Duration, SystemTime};
-
 use jaco_model::model::TransferKind;
 use jaco_state::command::{DeleteDeployment, Outcome, RecordVolumes, RemoveCopy, StartTransfer};
 use tempfile::TempDir;
@@ -52,16 +50,13 @@ impl Store {
         assert_eq!(self.world.command(Command::RemoveCopy(removal)), Outcome::Done);
     }
 
-    /// Returns the copies that a sweep at this time reports.
-    fn sweep_at(&self, now: Timestamp) -> Vec<VolumeCopy> {
+    /// Returns the copies that a sweep reports.
+    fn sweep(&self) -> Vec<VolumeCopy> {
+        let now = self.world.now();
         let sweep = Sweep { state: self.world.state(), now, report: ReportStore::new(name("a")) };
         let (report, failures) = sweep.run(&list_directories(self.directory.path()).unwrap());
         assert!(failures.is_empty(), "{failures:?}");
         report.found
-    }
-
-    fn sweep(&self) -> Vec<VolumeCopy> {
-        self.sweep_at(self.world.now())
     }
 }
 
@@ -127,29 +122,6 @@ fn a_directory_with_the_id_of_another_nodes_copy_gets_an_id_of_its_own() {
             .join("rows")
             .exists()
     );
-}
-
-#[test]
-fn with_older_members_a_restored_cluster_keeps_the_directories_from_before_for_a_week() {
-    let mut store = Store::new(World::new(&["a"]));
-    store.world.restore_on("a");
-    store.world.set_version("0.1.2");
-    assert!(!store.world.state().supports(Feature::DataLineage));
-    let restored_at = store.world.state().restored_at();
-    let week = Duration::from_hours(7 * 24);
-
-    let add_modified = |id, at: SystemTime| {
-        let directory = store.add_directory(id, true);
-        fs::File::open(&directory).unwrap().set_modified(at).unwrap();
-        directory
-    };
-    let older = add_modified("older", restored_at.to_system_time() - Duration::from_secs(1));
-    let newer = add_modified("newer", restored_at.to_system_time());
-
-    store.sweep_at(restored_at.after(week - Duration::from_secs(1)));
-    assert_eq!((older.exists(), newer.exists()), (true, false));
-    store.sweep_at(restored_at.after(week));
-    assert!(!older.exists());
 }
 
 #[test]

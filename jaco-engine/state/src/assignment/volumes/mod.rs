@@ -5,8 +5,8 @@ pub(super) mod writers;
 use std::sync::Arc;
 
 use jaco_model::model::{
-    AssignedVolumes, ContainerSpec, Feature, Intent, Mount, MountSource, OperatorAction, Replica,
-    VolumeRef, file_volume_name, path_below, unnamed_file_path, volume_location,
+    AssignedVolumes, ContainerSpec, Intent, Mount, MountSource, OperatorAction, Replica, VolumeRef,
+    file_volume_name, path_below, unnamed_file_path, volume_location,
 };
 
 use crate::state::{State, VolumeRecord, host_path_name, is_host_path};
@@ -45,7 +45,7 @@ pub(super) fn assign_volumes(
     spec: &ContainerSpec,
     unsettled: &UnsettledReplicas<'_>,
 ) -> Option<AssignedVolumes> {
-    let runs = replica.intent == Intent::Run && state.supports(Feature::VolumeIdentity);
+    let runs = replica.intent == Intent::Run;
     let schedule = &state.service_of_replica(replica).filter(|_| runs)?.schedule;
     let mut assigned = AssignedVolumes::default();
     assigned.releases_data = (!schedule.depends_on.is_empty() && may_hold_data(state, replica))

@@ -3,11 +3,9 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use jaco_model::model::{
-    DeploymentName, Feature, NodeId, Observation, Reason, Replica, ServiceName,
-};
+use jaco_model::model::{DeploymentName, NodeId, Observation, Reason, Replica, ServiceName};
 
-use crate::state::{DataLoss, StorageCondition, Transaction, VolumeRecord};
+use crate::state::{DataLoss, Rules, StorageCondition, Transaction, VolumeRecord};
 
 /// Remembers that the services of these volumes lose their data. `cause` completes a sentence about
 /// one volume.
@@ -17,7 +15,7 @@ pub(in crate::command) fn record_loss(
     cause: &str,
     intact_on: Option<NodeId>,
 ) {
-    if !tx.view().supports(Feature::VolumeIdentity) {
+    if !tx.view().follows(Rules::V0_1_2) {
         return;
     }
 
@@ -83,7 +81,7 @@ fn confirm_volumes(tx: &mut Transaction<'_>, replica: &Replica) {
         .filter_map(|name| state.volume_record(name, replica.node));
     // A container does not start on missing data, so the data must be back.
     let unconfirmed: Vec<_> = records.filter(|record| !record.has_data()).cloned().collect();
-    if !unconfirmed.is_empty() && state.supports(Feature::VolumeIdentity) {
+    if !unconfirmed.is_empty() && state.follows(Rules::V0_1_2) {
         for record in unconfirmed {
             tx.put_volume_record(VolumeRecord {
                 confirmed: true,

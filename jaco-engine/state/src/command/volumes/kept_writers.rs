@@ -3,11 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_model::model::{
-    DeploymentName, Feature, Intent, Replica, ReplicaState, Rollout, ServiceName,
-};
+use jaco_model::model::{DeploymentName, Intent, Replica, ReplicaState, Rollout, ServiceName};
 
-use crate::state::{RevisionContent, State, StoredRevision, StoredService};
+use crate::state::{RevisionContent, Rules, State, StoredRevision, StoredService};
 
 /// A service that stays at its new version.
 struct KeptWriter<'a> {
@@ -25,7 +23,7 @@ pub(in crate::command) fn keep_writers(
     rollout: &Rollout,
     restored: &mut RevisionContent,
 ) -> Vec<String> {
-    if !state.supports(Feature::DataPreservingRollbacks) {
+    if !state.follows(Rules::V0_1_2) {
         return Vec::new();
     }
     let Some(failed) = state.active_revision(deployment) else { return Vec::new() };

@@ -17,16 +17,16 @@ use jaco_model::{
     convert::{InvalidMessage, parse},
     error::ErrorCode,
     model::{
-        DeploymentName, Feature, NodeId, ReplicaId, ServiceDefinition, ServiceName, UpdateOrder,
-        Volume, unnamed_file_path,
+        DeploymentName, NodeId, ReplicaId, ServiceDefinition, ServiceName, UpdateOrder, Volume,
+        unnamed_file_path,
     },
     pb,
 };
 
 use super::{Outcome, rejection::Rejection};
 use crate::state::{
-    ReplicaVolume, State, StoredRevision, StoredService, Transaction, VolumeRecord, row::Row,
-    unbind_from_paths,
+    ReplicaVolume, Rules, State, StoredRevision, StoredService, Transaction, VolumeRecord,
+    row::Row, unbind_from_paths,
 };
 use removal::VolumeRemoval;
 
@@ -60,7 +60,7 @@ impl NoteVolumes {
             tx.put_replica_volumes(id, volumes.iter().map(row).collect());
             for name in volumes.values() {
                 if tx.view().volume_on(name, self.node).is_none() {
-                    let confirmed = tx.view().supports(Feature::VolumeIdentity);
+                    let confirmed = tx.view().follows(Rules::V0_1_2);
                     let record = VolumeRecord::new(name, self.node, &id.deployment, false);
                     tx.put_volume_record(VolumeRecord { confirmed, ..record });
                 }

@@ -5,8 +5,8 @@
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use jaco_model::model::{
-    CopyConsistency, DeploymentPhase, FailoverPolicy, Feature, Node, NodeCondition, NodeId,
-    NodeName, Span, StopCause, Timestamp, TransferPhase, VolumeCopy, VolumeRef, WriterStatus,
+    CopyConsistency, DeploymentPhase, FailoverPolicy, Node, NodeCondition, NodeId, NodeName, Span,
+    StopCause, Timestamp, TransferPhase, VolumeCopy, VolumeRef, WriterStatus,
 };
 
 use super::{lost::FENCE_MARGIN, transfers::refuse_new_target};
@@ -187,8 +187,7 @@ pub fn plan_failover(
     }
     group.volumes.extend(emptied.iter().cloned());
 
-    let has_vanished_source =
-        state.supports(Feature::StandbyStatus) && find_missing(state, &copy.volumes).is_some();
+    let has_vanished_source = find_missing(state, &copy.volumes).is_some();
     let failover = FailoverOperation { emptied, has_vanished_source, ..Default::default() };
     let mut transfer = plan_takeover(state, &group, (from, to), failover, seed)?;
     transfer.copy = copy.id.clone();

@@ -3,9 +3,8 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use jaco_model::model::{
-    Availability, CopyRole, DeletionCause, Feature, Node, NodeCondition, NodeId, NodeName,
-    NodeStatus, Placement, ServiceDefinition, Timestamp, TransferPhase, Volume, VolumeCopy,
-    VolumeRef,
+    Availability, CopyRole, DeletionCause, Node, NodeCondition, NodeId, NodeName, NodeStatus,
+    Placement, ServiceDefinition, Timestamp, TransferPhase, Volume, VolumeCopy, VolumeRef,
 };
 
 use super::{
@@ -254,7 +253,7 @@ pub(super) fn is_copy_blocked(state: &State, update: &Transfer) -> bool {
             || (other.phase == TransferPhase::Queued
                 && other.operation.writes_backup()
                 && state.find_earlier_transfer(other).is_none());
-        if counts_in_queue || !state.supports(Feature::IndependentCopies) {
+        if counts_in_queue {
             other.is_undecided() && other.overlaps(update)
         } else {
             state.blocks_standing_copy(other, update)
@@ -293,7 +292,7 @@ fn find_deletion_cause(state: &State, copy: &VolumeCopy, now: Timestamp) -> Opti
     if state.is_last_copy(copy) || state.is_copy_in_use(copy) {
         return None;
     }
-    Some(if state.supports(Feature::DataLineage) { cause } else { DeletionCause::Requested })
+    Some(cause)
 }
 
 /// Returns whether a node decides when a copy is deleted. The nodes of its volumes take turns, and
@@ -335,7 +334,7 @@ pub fn plan_upkeep(state: &State, own: &Node, now: Timestamp) -> CopyUpkeep {
     let witnessed: Vec<_> = state.copies().filter(|copy| is_witness(state, copy, own)).collect();
     let removal = witnessed.iter().find_map(|copy| {
         let cause = find_deletion_cause(state, copy, now)?;
-        let witness = state.supports(Feature::DataLineage).then_some(own.id);
+        let witness = Some(own.id);
         Some(RemoveCopy { id: copy.id.clone(), cause, witness })
     });
 

@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
-use jaco_model::model::{CopyId, DeletionCause, Feature, NodeName, VolumeCopy};
+use jaco_model::model::{CopyId, DeletionCause, NodeName, VolumeCopy};
 
 use super::Transaction;
-use crate::state::Tombstone;
+use crate::state::{Rules, Tombstone};
 
 impl Transaction<'_> {
     pub(crate) fn put_copy(&mut self, copy: VolumeCopy) {
@@ -43,7 +43,7 @@ impl Transaction<'_> {
         directory: &CopyId,
         cause: DeletionCause,
     ) {
-        if self.state.supports(Feature::DataLineage) && self.state.node_named(node).is_some() {
+        if self.state.follows(Rules::V0_1_3) && self.state.node_named(node).is_some() {
             let row = Tombstone { node: node.clone(), directory: directory.clone(), cause };
             self.state.tombstones.put((node.clone(), directory.clone()), Arc::new(row));
         }

@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use jaco_model::model::{DeploymentName, Feature};
+use jaco_model::model::DeploymentName;
 
 use super::Transaction;
-use crate::state::{VolumeProtection, volumes::protection::ANONYMOUS_PREFIX};
+use crate::state::{Rules, VolumeProtection, volumes::protection::ANONYMOUS_PREFIX};
 
 impl Transaction<'_> {
     /// Gives the volumes of a deployment the rules of its active revision. Only an apply does this.
@@ -83,7 +83,7 @@ impl Transaction<'_> {
 
     fn read_active_protection(&self, deployment: &DeploymentName) -> Vec<VolumeProtection> {
         let Some(active) = self.state.active_revision(deployment) else { return Vec::new() };
-        if !self.state.supports(Feature::DataLineage) {
+        if !self.state.follows(Rules::V0_1_3) {
             return Vec::new();
         }
 

@@ -3,12 +3,12 @@
 use std::{iter, sync::Arc};
 
 use jaco_model::model::{
-    DeploymentName, Feature, Identity, Intent, Lineage, NodeId, ReplicaId, ServiceName, Volume,
+    DeploymentName, Identity, Intent, Lineage, NodeId, ReplicaId, ServiceName, Volume,
     VolumeBackupStatus, VolumeRef,
 };
 
 use super::Transaction;
-use crate::state::{DataLoss, ReplicaVolume, Transfer, VolumeRecord};
+use crate::state::{DataLoss, ReplicaVolume, Rules, Transfer, VolumeRecord};
 
 impl Transaction<'_> {
     /// Adds a volume, or changes its owner or its removal.
@@ -33,7 +33,7 @@ impl Transaction<'_> {
 
     /// Returns a lineage for data that is unrelated to any other, once all members know lineages.
     pub(crate) fn begin_lineage(&self, record: &VolumeRecord) -> Option<Lineage> {
-        if !self.state.supports(Feature::DataLineage) {
+        if !self.state.follows(Rules::V0_1_3) {
             return None;
         }
 
@@ -122,7 +122,7 @@ impl Transaction<'_> {
             state.volumes_left_at.remove(id);
         } else if intent.is_some()
             && !state.volumes_left_at.contains(id)
-            && state.supports(Feature::VolumeIdentity)
+            && state.follows(Rules::V0_1_2)
         {
             state.volumes_left_at.put(id.clone(), Arc::new(state.index));
         }

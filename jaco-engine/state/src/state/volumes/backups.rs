@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use jaco_model::model::{Feature, NodeName, Replica, Timestamp, VolumeBackupStatus, VolumeRef};
+use jaco_model::model::{NodeName, Replica, Timestamp, VolumeBackupStatus, VolumeRef};
 
-use crate::state::{BackupOperation, State, Transfer, TransferOperation, VolumeRecord};
+use crate::state::{BackupOperation, Rules, State, Transfer, TransferOperation, VolumeRecord};
 
 impl State {
     /// Lists the results of the backups of all volumes.
@@ -58,7 +58,7 @@ impl State {
 
     /// Returns the row that a volume has got on some node while its services wait for its data.
     pub fn find_placeholder(&self, name: &str) -> Option<&VolumeRecord> {
-        let is_awaited = self.is_awaited_volume(name) && self.supports(Feature::DataLineage);
+        let is_awaited = self.is_awaited_volume(name) && self.follows(Rules::V0_1_3);
         self.used_volume(name).filter(|record| is_awaited && !record.confirmed)
     }
 

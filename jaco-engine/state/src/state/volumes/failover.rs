@@ -3,11 +3,11 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use jaco_model::model::{
-    CopyRole, FailoverPolicy, Feature, Node, NodeId, Replica, ReplicaId, Span, VolumeCopy,
-    VolumeRef, WriterStatus,
+    CopyRole, FailoverPolicy, Node, NodeId, Replica, ReplicaId, Span, VolumeCopy, VolumeRef,
+    WriterStatus,
 };
 
-use crate::state::{State, Transfer, VolumeRecord};
+use crate::state::{Rules, State, Transfer, VolumeRecord};
 
 impl State {
     /// Returns the conditions under which services start on a copy by themselves, if they ever do.
@@ -45,7 +45,7 @@ impl State {
         self.failover_policy(copy)?;
 
         // A node of an earlier version lets an operator promote a copy after five seconds.
-        if !self.supports(Feature::StandbyStatus) {
+        if !self.follows(Rules::V0_1_3) {
             return Some(FailoverPolicy::MIN_FENCE_DELAY);
         }
         self.copy_policy(&copy.volumes).fence_delay()

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use jaco_model::model::{
-    DeploymentName, Feature, OperatorAction, Remedy, Timestamp, VolumeKind, VolumeName, VolumeRef,
+    DeploymentName, OperatorAction, Remedy, Timestamp, VolumeKind, VolumeName, VolumeRef,
 };
 
 use super::{StorageCondition, VolumeRecord, exposure::find_coverage};
@@ -69,7 +69,6 @@ impl State {
         let promotable = self.find_promotable_copy(&volume.name);
         if let Some(copy) = promotable
             && let Some(taken_at) = copy.taken_at.filter(|at| Some(*at) >= backed_up_at)
-            && self.supports(Feature::DataLineage)
         {
             let effect = format!("uses the copy on {}, from {taken_at}", copy.node);
             remedies.push(Remedy::new(OperatorAction::Promote { volume: id.clone() }, effect));

@@ -2,9 +2,9 @@
 
 use std::{cmp::Reverse, collections::BTreeMap, ops::Bound};
 
-use jaco_model::model::{DeploymentName, Feature, NodeId, Replica, ReplicaId, ServiceName, Slot};
+use jaco_model::model::{DeploymentName, NodeId, Replica, ReplicaId, ServiceName, Slot};
 
-use crate::state::{State, is_host_path, view::lowest_replica_id};
+use crate::state::{Rules, State, is_host_path, view::lowest_replica_id};
 
 /// An anonymous volume of one replica. The next container of the replica mounts it again. If the replica is
 /// removed, the replica that replaces it mounts the volume.
@@ -58,7 +58,7 @@ impl State {
             same.any(|s| s.schedule.volumes.contains(volume))
         };
         // A completed replica stays behind when its volume is forgotten, or adopted on another node.
-        let is_left_behind = replica.is_completed() && self.supports(Feature::VolumeIdentity);
+        let is_left_behind = replica.is_completed() && self.follows(Rules::V0_1_2);
         next.local_volumes().filter(is_elsewhere).any(|volume| is_left_behind || !uses(volume))
     }
 

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
-        CopyConsistency, CopyRole, DeploymentName, DeploymentPhase, Feature, Intent, Mode, NodeId,
-        NodeName, Replica, ServiceDefinition, TransferPhase, VolumeKind, VolumeRef,
+        CopyConsistency, CopyRole, DeploymentName, DeploymentPhase, Intent, Mode, NodeId, NodeName,
+        Replica, ServiceDefinition, TransferPhase, VolumeKind, VolumeRef,
     },
 };
 
 use super::{ServiceInForce, StorageCondition, VolumeRecord};
-use crate::state::{State, Transfer, TransferOperation, is_cut_off};
+use crate::state::{Rules, State, Transfer, TransferOperation, is_cut_off};
 
 /// The volumes of a node that shared mounts and sidecars tie together, with their services.
 #[derive(Debug)]
@@ -223,7 +223,7 @@ impl State {
         let replaces_data = transfer.operation.is_restore()
             || (transfer.operation.is_failover() && transfer.volumes.iter().any(is_missing))
             || transfer.is_filling_volumes();
-        let includes_services = !replaces_data && self.supports(Feature::DataLineage);
+        let includes_services = !replaces_data && self.follows(Rules::V0_1_3);
 
         let has_ended = |own: &ServiceDefinition| {
             (own.mode == Mode::Job || includes_services) && own.has_ended(replica)
@@ -259,7 +259,7 @@ impl State {
             let has_work = replica.intent == Intent::Run && !replica.has_ended();
             has_work && (is_stranded || lacks_data)
         };
-        self.supports(Feature::DataLineage) && self.replicas_of(deployment).any(waits)
+        self.follows(Rules::V0_1_3) && self.replicas_of(deployment).any(waits)
     }
 
     /// Returns what a transfer must wait for before it stops services: it interrupts no job, task or rollout. During a
@@ -312,7 +312,7 @@ impl State {
         if transfer.operation.is_safety_point() {
             return false;
         }
-        let is_independent = self.supports(Feature::IndependentCopies);
+        let is_independent = self.follows(Rules::V0_1_3);
         if is_independent && transfer.operation.is_standing_copy() {
             return self.blocks_standing_copy(other, transfer);
         }

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use jaco_model::model::{CopyRole, DeletionCause, Feature, NodeId, VolumeCopy};
+use jaco_model::model::{CopyRole, DeletionCause, NodeId, VolumeCopy};
 
 use super::trash::{move_to_trash, trash_copies_instead};
-use crate::state::{Transaction, VolumeRecord};
+use crate::state::{Rules, Transaction, VolumeRecord};
 
 /// The time for which replaced and deleted data stays.
 pub(in crate::command) const RETENTION_TIME: Duration = Duration::from_hours(7 * 24);
@@ -26,7 +26,7 @@ pub(in crate::command) fn remove_volume(tx: &mut Transaction<'_>, name: &str, no
             trash_copies_instead(tx, &old);
         }
         delete_copies(tx, &old);
-    } else if old.confirmed || !tx.view().supports(Feature::DataLineage) {
+    } else if old.confirmed || !tx.view().follows(Rules::V0_1_3) {
         for copy in list_lasting_copies(tx, name) {
             keep_for_good(tx, copy, &format!("{} was given up", tx.view().volume_id(&old)));
         }
@@ -39,7 +39,7 @@ fn list_lasting_copies(tx: &Transaction<'_>, name: &str) -> Vec<VolumeCopy> {
 
 /// Lets the copies of a volume know which data it had last. Only its row has known that so far.
 fn remember_last_lineage(tx: &mut Transaction<'_>, old: &VolumeRecord) {
-    if !old.confirmed || !tx.view().supports(Feature::DataLineage) {
+    if !old.confirmed || !tx.view().follows(Rules::V0_1_3) {
         return;
     }
 
@@ -54,7 +54,7 @@ fn remember_last_lineage(tx: &mut Transaction<'_>, old: &VolumeRecord) {
 /// was kept for good stays.
 fn delete_copies(tx: &mut Transaction<'_>, deleted: &VolumeRecord) {
     let name = &deleted.volume.name;
-    let has_trash = tx.view().supports(Feature::DataLineage);
+    let has_trash = tx.view().follows(Rules::V0_1_3);
 
     for mut copy in list_lasting_copies(tx, name) {
         if has_trash && copy.role != CopyRole::Standing {
@@ -88,7 +88,7 @@ pub(in crate::command) fn keep_for_good(
     mut copy: VolumeCopy,
     reason: &str,
 ) {
-    let has_lineages = tx.view().supports(Feature::DataLineage);
+    let has_lineages = tx.view().follows(Rules::V0_1_3);
     if has_lineages && copy.role != CopyRole::Standing && copy.expires_at.is_none() {
         return;
     }
@@ -117,7 +117,7 @@ pub(super) enum FormerData {
 /// Ends the standing copies of the data that a volume no longer has.
 pub(super) fn detach_standing_copies(tx: &mut Transaction<'_>, name: &str, former: FormerData) {
     let state = tx.view();
-    if !state.supports(Feature::DataLineage) {
+    if !state.follows(Rules::V0_1_3) {
         return;
     }
 

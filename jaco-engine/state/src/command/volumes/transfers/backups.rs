@@ -1,11 +1,13 @@
 //! Records the results of backups, and holds back the services whose lost data has one.
 
 use jaco_model::model::{
-    BackedUpVolume, BackupCoverage, CopyRole, DeletionCause, Feature, NodeName, Timestamp,
-    VolumeBackup, VolumeBackupStatus, VolumeRef,
+    BackedUpVolume, BackupCoverage, CopyRole, DeletionCause, NodeName, Timestamp, VolumeBackup,
+    VolumeBackupStatus, VolumeRef,
 };
 
-use crate::state::{State, Transaction, Transfer, TransferOperation, VolumeRecord, find_coverage};
+use crate::state::{
+    Rules, State, Transaction, Transfer, TransferOperation, VolumeRecord, find_coverage,
+};
 
 /// Makes a backup the newest one of a volume in it.
 pub(in crate::command) fn set_newest(
@@ -18,7 +20,7 @@ pub(in crate::command) fn set_newest(
     status.bytes = stored.bytes;
     status.node.clone_from(&backup.node);
 
-    if state.supports(Feature::Exposure) {
+    if state.follows(Rules::V0_1_3) {
         status.repository.clone_from(&backup.repository);
         status.is_dump = backup.is_dump;
         status.is_on_network = backup.is_on_network;
@@ -39,7 +41,7 @@ pub(super) fn carry_coverage(
     record: &VolumeRecord,
 ) {
     let state = tx.view().clone();
-    if !state.supports(Feature::Exposure) || record.spare {
+    if !state.follows(Rules::V0_1_3) || record.spare {
         return;
     }
     let data = record.data_lineage();
@@ -135,7 +137,7 @@ pub(super) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName) {
         let is_placeholder = !record.confirmed && state.is_awaited_volume(&record.volume.name);
         tx.update_backup_status(&state.volume_ref(record), |status| {
             status.awaited_by = services;
-            if state.supports(Feature::DataLineage) && !is_placeholder {
+            if state.follows(Rules::V0_1_3) && !is_placeholder {
                 status.lineage = Some(record.data_lineage());
             }
         });
@@ -149,7 +151,7 @@ fn may_have_backup(state: &State, record: &VolumeRecord) -> bool {
     if state.is_disposable(&volume) {
         return false;
     }
-    if state.supports(Feature::DataLineage) {
+    if state.follows(Rules::V0_1_3) {
         let mut restores =
             state.transfers().filter(|t| t.operation.is_recovery() && t.is_undecided());
         if restores.any(|restore| restore.volumes.iter().any(|own| own.name == volume.name)) {

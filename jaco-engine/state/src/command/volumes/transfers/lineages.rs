@@ -1,13 +1,13 @@
 //! Chooses the lineages of the volumes that a transfer installs.
 
-use jaco_model::model::{Feature, Lineage, Lineages, VolumeRef};
+use jaco_model::model::{Lineage, Lineages, VolumeRef};
 
-use crate::state::{Transaction, Transfer, TransferOperation};
+use crate::state::{Rules, Transaction, Transfer, TransferOperation};
 
 /// Returns the lineage of each installed volume. A move keeps the data's, and all else forks it.
 pub(super) fn choose_lineages(tx: &Transaction<'_>, transfer: &Transfer) -> Lineages {
     let mut lineages = Lineages::default();
-    if !tx.view().supports(Feature::DataLineage) {
+    if !tx.view().follows(Rules::V0_1_3) {
         return lineages;
     }
 

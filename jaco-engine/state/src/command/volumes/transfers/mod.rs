@@ -12,8 +12,7 @@ mod switch;
 use jaco_model::{
     error::ErrorCode,
     model::{
-        AuditType, DeletionCause, Feature, NodeName, Span, Timestamp, TransferPhase, VolumeBackup,
-        VolumeRef,
+        AuditType, DeletionCause, NodeName, Span, Timestamp, TransferPhase, VolumeBackup, VolumeRef,
     },
 };
 use serde::{Deserialize, Serialize};
@@ -21,7 +20,7 @@ use serde::{Deserialize, Serialize};
 pub(in crate::command) use self::switch::remove_run;
 use crate::{
     command::{Outcome, rejection::Rejection, updates},
-    state::{State, Transaction, Transfer, TransferOperation, payload},
+    state::{Rules, State, Transaction, Transfer, TransferOperation, payload},
 };
 
 /// The number of ended transfers that the state keeps, and of those that a volume may have queued.
@@ -110,7 +109,7 @@ impl StartTransfer {
         }
 
         switch::check_source(tx.view(), &transfer)?;
-        if tx.view().supports(Feature::DataLineage) {
+        if tx.view().follows(Rules::V0_1_3) {
             tx.view().check_pending_deletion(&transfer)?;
         }
         recovery::end_stranded_transfers(tx, &transfer);
@@ -128,7 +127,7 @@ impl StartTransfer {
 
 /// Remembers if the source of a recovery is down. Its data then has writes that nobody has named.
 fn note_lost_source(state: &State, transfer: &mut Transfer) {
-    if state.is_down(&transfer.from) && state.supports(Feature::DataLineage) {
+    if state.is_down(&transfer.from) && state.follows(Rules::V0_1_3) {
         transfer.operation.note_lost_source();
     }
 }
@@ -265,8 +264,7 @@ pub(in crate::command) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName)
         }
 
         // A copy that is becoming the volume may be all that is left, and a restore needs no source.
-        let is_restore =
-            transfer.operation.is_restore() && tx.view().supports(Feature::DataLineage);
+        let is_restore = transfer.operation.is_restore() && tx.view().follows(Rules::V0_1_3);
         let continues = match transfer.phase {
             TransferPhase::Installing => transfer.operation.is_recovery(),
             _ => is_restore && transfer.is_undecided(),

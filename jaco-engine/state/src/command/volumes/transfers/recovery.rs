@@ -1,6 +1,6 @@
 //! Switches services to a backup or a standing copy, whether or not their node responds.
 
-use jaco_model::model::{Feature, Node, NodeId, ReplicaId, TransferPhase, VolumeId, VolumeRef};
+use jaco_model::model::{Node, NodeId, ReplicaId, TransferPhase, VolumeId, VolumeRef};
 
 use super::{fail, reject, switch};
 use crate::{
@@ -13,7 +13,7 @@ use crate::{
         failover::{find_assumed_loss, find_outage, plan_failover},
         lost::FENCE_MARGIN,
     },
-    state::{ReplicaVolume, Transaction, Transfer, TransferOperation},
+    state::{ReplicaVolume, Rules, Transaction, Transfer, TransferOperation},
 };
 
 /// Ends the other restores of a whole application when one fails or is cancelled, so that its
@@ -72,7 +72,7 @@ pub(super) fn begin_failover(
     let has_stopped = copy.is_some_and(|copy| state.writer_status(copy).is_stopped());
     let is_lost =
         |source: &Node| match copy.and_then(|copy| find_outage(state, &copy.volumes, source)) {
-            Some(_) if state.supports(Feature::StandbyStatus) => true,
+            Some(_) if state.follows(Rules::V0_1_3) => true,
             _ => state.is_down(from),
         };
     let source = state
@@ -89,7 +89,7 @@ pub(super) fn begin_failover(
     let copy = copy.ok_or_else(|| reject("its copy was removed".to_owned()))?;
     transfer.reason = plan_failover(state, copy, "", tx.at()).map_err(reject)?.reason;
     if let TransferOperation::Failover(failover) = &mut transfer.operation
-        && state.supports(Feature::StandbyStatus)
+        && state.follows(Rules::V0_1_3)
     {
         failover.assumed_loss = find_assumed_loss(state, copy, source);
     }
@@ -123,7 +123,7 @@ pub(super) fn switch(
     // An anonymous volume that is deleted or given up no longer belongs to its replica.
     let is_detached = |volume: &&VolumeRef| {
         let state = tx.view();
-        let is_new = state.supports(Feature::DataLineage) && state.volume(&volume.name).is_none();
+        let is_new = state.follows(Rules::V0_1_3) && state.volume(&volume.name).is_none();
         is_new || state.is_awaited_volume(&volume.name)
     };
     let detached: Vec<_> = transfer.volumes.iter().filter(is_detached).collect();

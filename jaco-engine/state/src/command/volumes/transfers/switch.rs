@@ -7,8 +7,8 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    DeletionCause, Feature, Intent, MainContainerRef, NodeId, NodeName, NodeStatus, Observation,
-    Replica, Volume, VolumeRef,
+    DeletionCause, Intent, MainContainerRef, NodeId, NodeName, NodeStatus, Observation, Replica,
+    Volume, VolumeRef,
 };
 
 use super::{backups, copies, reject};
@@ -25,7 +25,7 @@ use crate::{
     },
     scheduler::transfers::refuse_target,
     state::{
-        ReplicaVolume, State, StorageCondition, StoredRevision, Transaction, Transfer,
+        ReplicaVolume, Rules, State, StorageCondition, StoredRevision, Transaction, Transfer,
         TransferOperation, VolumeRecord, is_host_path, unbind_from_paths,
     },
 };
@@ -350,7 +350,7 @@ fn leaves_previous_data(state: &State, old: &VolumeRecord) -> bool {
     }
 
     // If the row is wrong, the node reports the data that it has set aside.
-    if state.supports(Feature::DataLineage) {
+    if state.follows(Rules::V0_1_3) {
         old.has_data()
     } else {
         !state.is_awaited_volume(&old.volume.name)
@@ -401,7 +401,7 @@ fn consume_copy(tx: &mut Transaction<'_>, transfer: &Transfer) {
 /// spares.
 pub(super) fn retire(tx: &mut Transaction<'_>, transfer: &Transfer) -> Result<(), Rejection> {
     let node = find_node(tx.view(), &transfer.from)?;
-    let has_lineages = tx.view().supports(Feature::DataLineage);
+    let has_lineages = tx.view().follows(Rules::V0_1_3);
 
     let mut retired = Vec::new();
     for volume in &transfer.volumes {

@@ -8,8 +8,8 @@ use std::{collections::BTreeSet, sync::Arc};
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
-        AuditType, CopyId, CopyRole, DeletionCause, DeploymentName, Digest, Feature, Identity,
-        NodeId, NodeName, Volume, VolumeCopy, VolumeRef,
+        AuditType, CopyId, CopyRole, DeletionCause, DeploymentName, Digest, Identity, NodeId,
+        NodeName, Volume, VolumeCopy, VolumeRef,
     },
     pb,
 };
@@ -17,7 +17,7 @@ use jaco_model::{
 use super::{leftovers::RETENTION_TIME, records::check_node};
 use crate::{
     command::{Outcome, rejection::Rejection},
-    state::{Disposal, State, Transaction, VolumeRecord, payload, row::Row},
+    state::{Disposal, Rules, State, Transaction, VolumeRecord, payload, row::Row},
 };
 
 /// Records that a node has moved deleted volumes into its trash.
@@ -51,7 +51,7 @@ fn edit_disposal(tx: &mut Transaction<'_>, volume: &Volume, edit: impl FnOnce(&m
 
 /// Remembers the operator who deletes a volume. Its removal may begin only with a later entry.
 pub(in crate::command) fn note_deleter(tx: &mut Transaction<'_>, volume: &Volume) {
-    if tx.view().supports(Feature::DataLineage) {
+    if tx.view().follows(Rules::V0_1_3) {
         let identity = tx.actor().identity.clone();
         edit_disposal(tx, volume, |disposal| disposal.deleted_by = Some(identity));
     }
@@ -65,7 +65,7 @@ pub(in crate::command) fn begin_removal(tx: &mut Transaction<'_>, volume: &Volum
     let mut record = VolumeRecord::clone(old);
     record.volume = Arc::new(Volume { removing: true, ..volume.clone() });
 
-    if state.supports(Feature::DataLineage) {
+    if state.follows(Rules::V0_1_3) {
         // The trash needs the key, which may derive from rows that are about to go.
         record.key = state.volume_key(old);
         record.disposal.is_purged |= state.preview(&volume.deployment).is_some();

@@ -3,12 +3,12 @@
 use std::iter;
 
 use jaco_model::model::{
-    CopyConsistency, CopyId, CopyRole, DeletionCause, Feature, Lineage, NodeId, NodeName,
-    TransferPhase, VolumeCopy, VolumeRef,
+    CopyConsistency, CopyId, CopyRole, DeletionCause, Lineage, NodeId, NodeName, TransferPhase,
+    VolumeCopy, VolumeRef,
 };
 
 use super::VolumeRecord;
-use crate::state::{State, Transfer};
+use crate::state::{Rules, State, Transfer};
 
 /// The order to a node to delete a directory of its copies. Nothing else permits that.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl State {
         let has_same_data = row.node == found.node && row.lineages == found.lineages;
         let is_later = row.taken_at.is_some() && row.taken_at < found.taken_at;
         let is_former = found.taken_at < Some(self.restored_at());
-        has_same_data && is_later && is_former && self.supports(Feature::DataLineage)
+        has_same_data && is_later && is_former && self.follows(Rules::V0_1_3)
     }
 
     /// Returns the transfer that is reading a copy, which cannot be updated meanwhile.
@@ -88,10 +88,7 @@ impl State {
         let group = self.data_group(record).volumes;
         let has_group = group.iter().all(|volume| copy.find_volume(&volume.name).is_some());
         let is_usable = copy.taken_at.is_some() && copy.consistency != CopyConsistency::Live;
-        has_group
-            && copy.volumes.len() > group.len()
-            && is_usable
-            && self.supports(Feature::DataLineage)
+        has_group && copy.volumes.len() > group.len() && is_usable
     }
 
     /// Returns whether a copy may be all that is left of some data: it is meant to stay, or one of
@@ -124,7 +121,7 @@ impl State {
     /// the volume's own node can see whether the copy has become the last one.
     pub fn find_witness(&self, copy: &VolumeCopy, volume: &VolumeRef) -> Option<NodeId> {
         let may_be_last = matches!(copy.role, CopyRole::Standing | CopyRole::Previous);
-        if !may_be_last || !self.supports(Feature::DataLineage) {
+        if !may_be_last || !self.follows(Rules::V0_1_3) {
             return None;
         }
         let record = self.used_volume(&volume.name)?;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    AuditType, CopyId, CopyRole, DeletionCause, Feature, Lineages, NodeId, NodeName, Span,
-    Timestamp, TransferPhase, VolumeCopy, VolumeRef, WriterStatus,
+    AuditType, CopyId, CopyRole, DeletionCause, Lineages, NodeId, NodeName, Span, Timestamp,
+    TransferPhase, VolumeCopy, VolumeRef, WriterStatus,
 };
 
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
             trash::move_to_trash,
         },
     },
-    state::{State, Transaction, Transfer, TransferOperation, VolumeRecord, payload},
+    state::{Rules, State, Transaction, Transfer, TransferOperation, VolumeRecord, payload},
 };
 
 /// The time in which the download of an export must begin.
@@ -102,7 +102,7 @@ impl RemoveCopy {
         }
 
         // What may exist nowhere else gets the same week as a deleted volume.
-        let has_trash = tx.view().supports(Feature::DataLineage);
+        let has_trash = tx.view().follows(Rules::V0_1_3);
         if is_last && has_trash && self.cause == DeletionCause::Requested {
             let deleted_by = Some(tx.actor().identity.clone());
             copy.expires_at = None;
@@ -124,8 +124,7 @@ pub(super) fn provide(tx: &mut Transaction<'_>, transfer: &mut Transfer) {
     );
     // A copy that is being read gets a successor instead of an update.
     let is_free = |copy: &VolumeCopy| {
-        !tx.view().supports(Feature::IndependentCopies)
-            || tx.view().find_copy_reader(copy).is_none()
+        !tx.view().follows(Rules::V0_1_3) || tx.view().find_copy_reader(copy).is_none()
     };
     let standing = tx
         .view()
@@ -208,7 +207,7 @@ pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &Transfer, taken_at: 
 
 /// Ends a standing copy in favour of a newer one.
 fn supersede(tx: &mut Transaction<'_>, mut older: VolumeCopy, newer: &VolumeCopy) {
-    if !tx.view().supports(Feature::DataLineage) {
+    if !tx.view().follows(Rules::V0_1_3) {
         return tx.discard_copy(&older.id, DeletionCause::Superseded);
     }
     if tx.view().is_last_copy(&older) {
