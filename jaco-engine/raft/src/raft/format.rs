@@ -1,5 +1,5 @@
 //! The formats of the log, votes and snapshot metadata in storage. They are our own, so that the files outlive a change
-//! of openraft.
+//! of openraft. The messages in `wire` contain the same structs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ type LeaderId = CommittedLeaderIdOf<C>;
 
 /// Position of an entry: its term, the leader that wrote it, and its index.
 #[derive(Serialize, Deserialize)]
-struct Position {
+pub(super) struct Position {
     term: u64,
     leader: u64,
     index: u64,
@@ -35,7 +35,7 @@ impl From<Position> for LogId {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Ballot {
+pub(super) struct Ballot {
     term: u64,
     candidate: u64,
     granted: bool,
@@ -56,13 +56,13 @@ enum RaftEntryPayload {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Line {
+pub(super) struct Line {
     position: Position,
     payload: RaftEntryPayload,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Frame {
+pub(super) struct Frame {
     last: Option<Position>,
     members_at: Option<Position>,
     members: Members,
@@ -83,47 +83,87 @@ impl TryFrom<Members> for Membership<u64, Member> {
     }
 }
 
-fn write<T: Serialize>(value: &T) -> Bytes {
+impl From<Vote> for Ballot {
+    fn from(vote: Vote) -> Self {
+        let leader = vote.leader_id;
+        Self { term: leader.term, candidate: leader.node_id, granted: vote.committed }
+    }
+}
+impl From<Ballot> for Vote {
+    fn from(ballot: Ballot) -> Self {
+        Self { leader_id: LeaderId::new(ballot.term, ballot.candidate), committed: ballot.granted }
+    }
+}
+
+impl From<&Entry> for Line {
+    fn from(entry: &Entry) -> Self {
+        let payload = match &entry.payload {
+            EntryPayload::Blank => RaftEntryPayload::Blank,
+            EntryPayload::Normal(proposal) => RaftEntryPayload::Command(proposal.clone()),
+            EntryPayload::Membership(m) => RaftEntryPayload::Members(m.into()),
+        };
+        Self { position: entry.log_id.into(), payload }
+    }
+}
+impl Line {
+    pub(super) fn into_entry(self) -> Result<Entry, FormatError> {
+        let payload = match self.payload {
+            RaftEntryPayload::Blank => EntryPayload::Blank,
+            RaftEntryPayload::Command(proposal) => EntryPayload::Normal(proposal),
+            RaftEntryPayload::Members(m) => EntryPayload::Membership(m.try_into()?),
+        };
+        Ok(Entry { log_id: self.position.into(), payload })
+    }
+}
+
+impl From<&SnapshotMeta> for Frame {
+    fn from(meta: &SnapshotMeta) -> Self {
+        Self {
+            last: meta.last_log_id.map(Position::from),
+            members_at: meta.last_membership.log_id().map(Position::from),
+            members: meta.last_membership.membership().into(),
+        }
+    }
+}
+impl TryFrom<Frame> for SnapshotMeta {
+    type Error = FormatError;
+    fn try_from(frame: Frame) -> Result<Self, FormatError> {
+        // Before the first membership change both sets are empty, which openraft's own check rejects.
+        let membership = if frame.members.voters.is_empty() && frame.members.all.is_empty() {
+            Membership::default()
+        } else {
+            frame.members.try_into()?
+        };
+        Ok(Self {
+            last_log_id: frame.last.map(LogId::from),
+            last_membership: StoredMembership::new(frame.members_at.map(LogId::from), membership),
+        })
+    }
+}
+
+pub(super) fn write<T: Serialize>(value: &T) -> Bytes {
     postcard::to_stdvec(value)
         .expect("numbers, names and bytes always serialise into memory")
         .into()
 }
-fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, FormatError> {
+pub(super) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, FormatError> {
     postcard::from_bytes(bytes).map_err(FormatError::Malformed)
 }
 
 pub(crate) fn write_entry(entry: &Entry) -> Record {
-    let payload = match &entry.payload {
-        EntryPayload::Blank => RaftEntryPayload::Blank,
-        EntryPayload::Normal(proposal) => RaftEntryPayload::Command(proposal.clone()),
-        EntryPayload::Membership(m) => RaftEntryPayload::Members(m.into()),
-    };
-    let line = Line { position: entry.log_id.into(), payload };
-    Record { index: entry.log_id.index, bytes: write(&line) }
+    Record { index: entry.log_id.index, bytes: write(&Line::from(entry)) }
 }
 
 pub(crate) fn read_entry(record: &Record) -> Result<Entry, FormatError> {
-    let line: Line = read(&record.bytes)?;
-    let payload = match line.payload {
-        RaftEntryPayload::Blank => EntryPayload::Blank,
-        RaftEntryPayload::Command(proposal) => EntryPayload::Normal(proposal),
-        RaftEntryPayload::Members(m) => EntryPayload::Membership(m.try_into()?),
-    };
-    Ok(Entry { log_id: line.position.into(), payload })
+    read::<Line>(&record.bytes)?.into_entry()
 }
 
 pub(crate) fn write_vote(vote: &Vote) -> Bytes {
-    write(&Ballot {
-        term: vote.leader_id.term,
-        candidate: vote.leader_id.node_id,
-        granted: vote.committed,
-    })
+    write(&Ballot::from(*vote))
 }
 
 pub(crate) fn read_vote(bytes: &[u8]) -> Result<Vote, FormatError> {
-    let ballot: Ballot = read(bytes)?;
-    let leader_id = LeaderId::new(ballot.term, ballot.candidate);
-    Ok(Vote { leader_id, committed: ballot.granted })
+    read::<Ballot>(bytes).map(Vote::from)
 }
 
 pub(crate) fn write_log_id(id: Option<LogId>) -> Bytes {
@@ -135,25 +175,11 @@ pub(crate) fn read_log_id(bytes: &[u8]) -> Result<Option<LogId>, FormatError> {
 }
 
 pub(crate) fn write_meta(meta: &SnapshotMeta) -> Bytes {
-    write(&Frame {
-        last: meta.last_log_id.map(Position::from),
-        members_at: meta.last_membership.log_id().map(Position::from),
-        members: meta.last_membership.membership().into(),
-    })
+    write(&Frame::from(meta))
 }
 
 pub(crate) fn read_meta(bytes: &[u8]) -> Result<SnapshotMeta, FormatError> {
-    let frame: Frame = read(bytes)?;
-    // Before the first membership change both sets are empty, which openraft's own check rejects.
-    let membership = if frame.members.voters.is_empty() && frame.members.all.is_empty() {
-        Membership::default()
-    } else {
-        frame.members.try_into()?
-    };
-    Ok(SnapshotMeta {
-        last_log_id: frame.last.map(LogId::from),
-        last_membership: StoredMembership::new(frame.members_at.map(LogId::from), membership),
-    })
+    read::<Frame>(bytes)?.try_into()
 }
 
 /// Returns the metadata and the vote with which a group of one member begins after the last entry of a state.

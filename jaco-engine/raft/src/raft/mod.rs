@@ -29,6 +29,7 @@ pub mod storage;
 mod transport;
 mod types;
 pub mod voters;
+mod wire;
 mod writer;
 
 #[doc(hidden)]

@@ -17,7 +17,6 @@ use openraft::{
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
-use serde::{Serialize, de::DeserializeOwned};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
@@ -25,7 +24,8 @@ use super::{
     contacts::Contacts,
     status::RaftStatus,
     transport::{PeerReply, PeerRequest, PeerTransport, TransportError},
-    types::{C, Member, Peer, Snapshot, SnapshotMeta, Vote},
+    types::{C, Member, Peer, Snapshot, Vote},
+    wire::{RaftMessage, SnapshotHeader, decode, encode},
 };
 
 /// Creates openraft's connections to members.
@@ -113,14 +113,16 @@ impl PeerConnection {
         moved.unwrap_or_else(|| self.peer.clone())
     }
 
-    async fn ask<A: DeserializeOwned>(
+    async fn ask<A: RaftMessage>(
         &self,
         action: RPCTypes,
         request: PeerRequest,
         timeout: Duration,
     ) -> Result<A, RPCError<C>> {
         match self.network.call(&self.peer(), request, timeout).await {
-            Ok(PeerReply::Message(bytes)) => decode(&bytes),
+            Ok(PeerReply::Message(bytes)) => {
+                decode(&bytes).map_err(|error| NetworkError::new(&error).into())
+            }
             Ok(PeerReply::Applied { .. } | PeerReply::ReadIndex(_) | PeerReply::Told(_)) => {
                 Err(NetworkError::from_string("the response does not match the request").into())
             }
@@ -136,17 +138,6 @@ impl PeerConnection {
     }
 }
 
-pub(super) fn encode<T: Serialize>(message: &T) -> Result<Bytes, RPCError<C>> {
-    let bytes = postcard::to_stdvec(message).map_err(|e| NetworkError::<C>::new(&e))?;
-    Ok(bytes.into())
-}
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RPCError<C>> {
-    postcard::from_bytes(bytes).map_err(|e| NetworkError::new(&e).into())
-}
-
-/// First part of a snapshot transfer: the leader's vote, and the metadata of the snapshot.
-pub(super) type SnapshotHeader = (Vote, SnapshotMeta);
-
 impl RaftNetworkV2<C> for PeerConnection {
     type SnapshotData = Bytes;
 
@@ -155,7 +146,7 @@ impl RaftNetworkV2<C> for PeerConnection {
         rpc: AppendEntriesRequest<C>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
-        let request = PeerRequest::AppendEntries(encode(&rpc)?);
+        let request = PeerRequest::AppendEntries(encode(rpc));
         self.ask(RPCTypes::AppendEntries, request, option.hard_ttl()).await
     }
 
@@ -164,7 +155,7 @@ impl RaftNetworkV2<C> for PeerConnection {
         rpc: VoteRequest<C>,
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.ask(RPCTypes::Vote, PeerRequest::Vote(encode(&rpc)?), option.hard_ttl()).await
+        self.ask(RPCTypes::Vote, PeerRequest::Vote(encode(rpc)), option.hard_ttl()).await
     }
 
     async fn pre_vote(
@@ -172,7 +163,7 @@ impl RaftNetworkV2<C> for PeerConnection {
         rpc: VoteRequest<C>,
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.ask(RPCTypes::Vote, PeerRequest::PreVote(encode(&rpc)?), option.hard_ttl()).await
+        self.ask(RPCTypes::Vote, PeerRequest::PreVote(encode(rpc)), option.hard_ttl()).await
     }
 
     async fn full_snapshot(
@@ -182,8 +173,8 @@ impl RaftNetworkV2<C> for PeerConnection {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
-        let header: SnapshotHeader = (vote, snapshot.meta);
-        let request = PeerRequest::Snapshot { header: encode(&header)?, data: snapshot.snapshot };
+        let header = encode(SnapshotHeader { vote, meta: snapshot.meta });
+        let request = PeerRequest::Snapshot { header, data: snapshot.snapshot };
         let sent = self.ask(RPCTypes::InstallSnapshot, request, option.hard_ttl());
         tokio::select! {
             closed = cancel => Err(closed.into()),
@@ -196,7 +187,7 @@ impl RaftNetworkV2<C> for PeerConnection {
         request: TransferLeaderRequest<C>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
-        let request = PeerRequest::TransferLeader(encode(&request)?);
+        let request = PeerRequest::TransferLeader(encode(request));
         self.ask(RPCTypes::TransferLeader, request, option.hard_ttl()).await
     }
 }

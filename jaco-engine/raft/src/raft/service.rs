@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use futures::FutureExt as _;
 use jaco_model::{
     error::{ApiError, ErrorCode},
@@ -10,15 +9,14 @@ use jaco_model::{
     pb,
 };
 use jaco_state::command;
-use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::watch;
 
 use super::{
-    network::SnapshotHeader,
     peer_requests::{PeerAnswer, PeerQuery, PeerRequestHandler},
     status::RaftStatus,
     transport::{PeerReply, PeerRequest},
     types::Snapshot,
+    wire::{self, RaftMessage, SnapshotHeader},
     writer::RaftLogWriter,
 };
 use crate::{submit::Failed, watch::StateWatch};
@@ -129,7 +127,7 @@ impl PeerService {
     /// Writes an entry that need not be a command, as a newer version may do.
     #[cfg(any(test, feature = "testing"))]
     #[doc(hidden)]
-    pub async fn write_entry(&self, entry: Bytes) {
+    pub async fn write_entry(&self, entry: bytes::Bytes) {
         // The group stops when it applies an unknown entry, so there may be no answer.
         let _ = self.raft.client_write(super::types::Proposal(entry)).boxed().await;
     }
@@ -165,7 +163,7 @@ impl PeerService {
                 answer(raft.handle_transfer_leader(decode(&bytes)?).await)
             }
             PeerRequest::Snapshot { header, data } => {
-                let (vote, meta): SnapshotHeader = decode(&header)?;
+                let SnapshotHeader { vote, meta } = decode(&header)?;
                 let snapshot = Snapshot { meta, snapshot: data };
                 answer(raft.install_full_snapshot(vote, snapshot).await)
             }
@@ -246,19 +244,18 @@ impl PeerService {
     }
 }
 
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
-    postcard::from_bytes(bytes).map_err(|e| {
+fn decode<T: RaftMessage>(bytes: &[u8]) -> Result<T, ApiError> {
+    wire::decode(bytes).map_err(|e| {
         ApiError::new(ErrorCode::VersionMismatch, "cannot decode a raft message").with("cause", e)
     })
 }
 
 /// Encodes an answer of openraft. Refusals are part of the answer; an error means that openraft has stopped.
-fn answer<A: Serialize, E: std::error::Error>(result: Result<A, E>) -> Result<PeerReply, ApiError> {
+fn answer<A: RaftMessage, E: std::error::Error>(
+    result: Result<A, E>,
+) -> Result<PeerReply, ApiError> {
     let answer = result.map_err(|e| {
         ApiError::new(ErrorCode::NoLeader, "raft has stopped on this node").with("cause", e)
     })?;
-    let bytes: Bytes = postcard::to_stdvec(&answer)
-        .map_err(|e| ApiError::new(ErrorCode::Internal, e.to_string()))?
-        .into();
-    Ok(PeerReply::Message(bytes))
+    Ok(PeerReply::Message(wire::encode(answer)))
 }
