@@ -8,6 +8,7 @@ pub mod delay;
 pub mod diagnostic;
 pub mod error;
 pub mod hash;
+pub mod json;
 pub mod model;
 pub mod pb;
 pub mod sync;

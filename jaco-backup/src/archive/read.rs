@@ -7,7 +7,7 @@ use std::{
 
 use flate2::read::GzDecoder;
 use jaco_model::model::{BackupRecipient, Digest};
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 use tar::EntryType;
 
 use super::{
@@ -201,10 +201,10 @@ fn read_part<R: Read>(
     if bytes.len() as u64 == length { Ok(bytes) } else { Err(BackupError::Unpack(missing())) }
 }
 
-fn read_json<T: DeserializeOwned, R: Read>(
+fn read_json<T: Serialize + DeserializeOwned, R: Read>(
     entries: &mut tar::Entries<'_, R>,
     name: &str,
 ) -> Result<T, BackupError> {
     let bytes = read_part(entries, name, MAX_JSON_BYTES)?;
-    serde_json::from_slice(&bytes).map_err(|e| BackupError::Unpack(e.into()))
+    jaco_model::json::decode_stored(&bytes).map_err(|e| BackupError::Unpack(e.into()))
 }

@@ -42,7 +42,7 @@ impl LoginSecret {
     pub fn open(keyring: &Keyring, file: &NamedFile) -> Result<Self, SealError> {
         let plain = keyring.open(seal::REGISTRY_LOGIN, &file.content)?;
         let context = seal::REGISTRY_LOGIN.to_owned();
-        serde_json::from_slice(&plain).map_err(|_| SealError::DoesNotOpen { context })
+        jaco_model::json::decode_stored(&plain).map_err(|_| SealError::DoesNotOpen { context })
     }
 }
 

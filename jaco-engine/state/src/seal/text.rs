@@ -27,7 +27,8 @@ impl Keyring {
     pub fn open_text(&self, stored: &str) -> Result<String, SealError> {
         let Some(json) = stored.strip_prefix(MARK) else { return Ok(stored.to_owned()) };
         let damaged = || SealError::DoesNotOpen { context: OPTION.to_owned() };
-        let sealed: Sealed = serde_json::from_str(json).map_err(|_| damaged())?;
+        let sealed: Sealed =
+            jaco_model::json::decode_stored(json.as_bytes()).map_err(|_| damaged())?;
         String::from_utf8(self.open(OPTION, &sealed)?.to_vec()).map_err(|_| damaged())
     }
 }

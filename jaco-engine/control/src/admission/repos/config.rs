@@ -62,7 +62,7 @@ impl RepoConfig {
     pub(crate) fn open(keyring: &Keyring, repo: &StoredRepo) -> Result<Self, ApiError> {
         let failed = || ApiError::new(ErrorCode::Internal, "the credentials cannot be decrypted");
         let plain = keyring.open(seal::REPO, &repo.secrets).map_err(|_| failed())?;
-        let secrets = serde_json::from_slice(&plain).map_err(|_| failed())?;
+        let secrets = jaco_model::json::decode_stored(&plain).map_err(|_| failed())?;
         Ok(Self { settings: repo.settings.clone(), secrets })
     }
 

@@ -1,6 +1,7 @@
 //! Converts rows and their values to and from protobuf, for the log and for snapshots.
 //!
-//! Values of the manifest language are stored as JSON: their serde form is their versioned document format.
+//! Values of the manifest language and some rows of the first releases are stored as JSON, so their
+//! serde form is a stored format. New data is declared in protobuf.
 
 mod address;
 mod certificates;
@@ -17,6 +18,7 @@ use std::{collections::BTreeMap, fmt::Display, str::FromStr};
 
 use jaco_model::{
     convert::{InvalidMessage, parse},
+    json::decode_stored,
     model::{Digest, Sealed},
     pb,
 };
@@ -49,12 +51,12 @@ impl<T: Row> Row for Box<T> {
 pub(crate) fn json<T: Serialize>(value: &T) -> Vec<u8> {
     serde_json::to_vec(value).expect("a manifest value has only string keys and finite numbers")
 }
-/// Decodes the output of [`json`].
-pub(crate) fn from_json<T: DeserializeOwned>(
+/// Decodes the output of [`json`]. Refuses a field that this version does not know.
+pub(crate) fn from_json<T: Serialize + DeserializeOwned>(
     field: &'static str,
     bytes: &[u8],
 ) -> Result<T, InvalidMessage> {
-    serde_json::from_slice(bytes).map_err(|e| InvalidMessage::new(field, e))
+    decode_stored(bytes).map_err(|e| InvalidMessage::new(field, e))
 }
 /// Decodes a digest.
 pub(crate) fn digest(field: &'static str, bytes: &[u8]) -> Result<Digest, InvalidMessage> {

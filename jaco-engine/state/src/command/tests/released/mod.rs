@@ -4,6 +4,7 @@
 //! the same when those types change.
 
 mod fields;
+mod json;
 mod logs;
 
 const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/released");
