@@ -93,6 +93,8 @@ pub struct Builder {
     acme: Option<AcmeOptions>,
     certs: Arc<dyn CertStore>,
     reports_load: bool,
+    /// True if a node without a cluster stays held, to play a node of an earlier version.
+    keeps_hold: bool,
     traffic: Option<Arc<dyn TrafficSource>>,
     auto_repair: bool,
     socket_store: Option<Arc<dyn SocketStore>>,
@@ -126,6 +128,7 @@ impl Builder {
             acme: None,
             certs: Arc::new(MemoryCertStore::default()),
             reports_load: true,
+            keeps_hold: false,
             traffic: None,
             auto_repair: true,
             socket_store: None,
@@ -235,6 +238,12 @@ impl Builder {
         self.traffic = source;
         self
     }
+    /// Lets a node that has no cluster yet stay held at an earlier version, for a simulated host.
+    #[cfg(any(test, feature = "testing"))]
+    pub(crate) fn keep_hold(mut self, keeps_hold: bool) -> Self {
+        self.keeps_hold = keeps_hold;
+        self
+    }
     /// Replaces the mounts of this process, for a simulated host.
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn mounts(mut self, mounts: MountTable) -> Self {
@@ -290,6 +299,7 @@ impl Builder {
             acme,
             certs,
             reports_load,
+            keeps_hold,
             traffic,
             auto_repair,
             socket_store,
@@ -338,7 +348,7 @@ impl Builder {
         let member = data_dir.member()?;
         let name = choose_node_name(&config, member.as_ref())?;
         let version = Arc::new(VersionHold::load(data_dir.upgrade().join("held-version"))?);
-        if is_restored || member.is_none() {
+        if is_restored || (member.is_none() && !keeps_hold) {
             // There is no data of before that has to stay readable for an earlier version.
             version.release()?;
         }

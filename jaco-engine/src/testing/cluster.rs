@@ -35,6 +35,9 @@ use crate::{Builder, Node, NodeConfig, NodeError};
 /// Initial time of the simulated hosts.
 pub const EPOCH: Timestamp = Timestamp(1_800_000_000_000);
 
+/// The file in a data directory that holds its node at an earlier version.
+const HELD_VERSION: &str = "upgrade/held-version";
+
 /// A cluster of whole nodes on simulated hosts.
 pub struct Cluster {
     root: PathBuf,
@@ -65,6 +68,8 @@ pub struct Host {
     mounts: MountTable,
     traffic: Option<Arc<dyn TrafficSource>>,
     configure: Box<dyn Fn(Builder) -> Builder + Send + Sync>,
+    /// True if the next node starts held at an earlier version, although it has no cluster.
+    starts_held: bool,
     process: Option<NodeProcess>,
 }
 
@@ -168,6 +173,7 @@ impl Cluster {
             mounts: MountTable::from_process(),
             traffic: None,
             configure: Box::new(|builder| builder),
+            starts_held: false,
             process: None,
             name,
         });
@@ -191,6 +197,21 @@ impl Cluster {
     #[doc(hidden)]
     pub fn set_traffic(&mut self, at: usize, source: Arc<dyn TrafficSource>) {
         self.hosts[at].traffic = Some(source);
+    }
+
+    /// Holds a host at an earlier version from the next start of its node until its upgrade is
+    /// finished. The node creates or joins its cluster at that version.
+    ///
+    /// # Panics
+    /// Panics if the data directory cannot be written.
+    #[doc(hidden)]
+    pub fn hold_version(&mut self, at: usize, version: &str) {
+        let host = &mut self.hosts[at];
+        for directory in [host.data.clone(), host.data.join("upgrade")] {
+            jaco_durable::create_private_directory(&directory).expect("the root is writable");
+        }
+        std::fs::write(host.data.join(HELD_VERSION), version).expect("the root is writable");
+        host.starts_held = true;
     }
 
     /// Gives the nodes which start later on a host further dependencies.
@@ -258,6 +279,7 @@ impl Cluster {
             .mounts(host.mounts.clone())
             .traffic(host.traffic.clone())
             .timing(self.timing.clone())
+            .keep_hold(std::mem::take(&mut host.starts_held))
             .unmeasured()
             .start()
             .await?;
@@ -415,6 +437,12 @@ impl Host {
     #[must_use]
     pub fn engine_hangs(&self) -> bool {
         *self.hangs.borrow()
+    }
+    /// Returns whether the host is held at an earlier version.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        self.data.join(HELD_VERSION).exists()
     }
     /// Returns whether the node runs.
     #[must_use]

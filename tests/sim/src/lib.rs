@@ -25,6 +25,7 @@ pub mod sabotage;
 pub mod scenario;
 pub mod trace;
 pub mod updates;
+pub mod upgrade;
 pub mod world;
 
 pub use run::{Options, Report, run};

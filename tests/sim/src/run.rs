@@ -119,6 +119,8 @@ impl Run {
             Err(Stop::Broken(error)) => return Err(error),
         };
         let ended = run.world.now();
+        let holds = run.world.upgrade.to_string();
+        run.world.note(format_args!("{holds}"));
         if let Some(violation) = &violation {
             let Violation { invariant, what } = violation;
             run.world.note(format_args!("BROKEN {invariant}: {what}"));
@@ -222,6 +224,7 @@ impl Run {
     async fn check(&mut self) -> Result<(), Stop> {
         self.world.end_faults().await?;
         self.world.update_memberships();
+        self.world.upgrade.advance(&self.world.cluster);
         self.world.collect_answers();
         let steps = self.world.follow()?;
         let observed_acts = self.world.observed_acts();

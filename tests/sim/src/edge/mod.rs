@@ -22,7 +22,7 @@ use jaco_ingress::{DnsProvider as _, testing::FakeDns};
 use jaco_model::model::{EdgeSettings, ProblemKind};
 use jaco_net::testing::FakeLan;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 pub use self::incident::Incident;
 use self::visitor::Visitor;
@@ -32,6 +32,7 @@ use crate::{
     ledger::Site,
     run::{scratch, simulate},
     trace::Trace,
+    upgrade::UpgradePlan,
 };
 
 const ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 50));
@@ -47,31 +48,17 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 type Checked = Result<(), Violation>;
 
+/// The usual length of a run, within which its upgrade ends.
+const RUN_TIME: Duration = Duration::from_secs(80);
+
 /// Runs a seed on this thread, with simulated time.
 #[must_use]
 pub fn run(options: Options) -> Report {
     simulate(async {
-        let mut run = EdgeRun::start(options.seed, Trace::new(options.trace)).await;
-        let mut violation = None;
-        for _ in 0..INCIDENTS {
-            let incident = Incident::draw(&mut run.rng);
-            // Short incidents end in the middle of a move.
-            let longest = if run.rng.random() { LONGEST_INCIDENT_MS } else { 6_000 };
-            let time = Duration::from_millis(run.rng.random_range(100..longest));
-            if let Err(broken) = Box::pin(run.check(incident, time)).await {
-                run.note(format_args!("BROKEN {}: {}", broken.invariant, broken.what));
-                violation = Some(broken);
-                break;
-            }
-        }
-
-        Report {
-            violation,
-            ended: run.began.elapsed(),
-            converged: Duration::ZERO,
-            entries: run.site.state().index(),
-            trace: run.trace,
-        }
+        let upgrade = UpgradePlan::draw(options.seed, RUN_TIME);
+        let mut run = EdgeRun::start(options.seed, upgrade, Trace::new(options.trace)).await;
+        let result = Box::pin(run.check_incidents()).await;
+        run.site.conclude(result, run.trace).await
     })
 }
 
@@ -89,13 +76,13 @@ pub struct EdgeRun {
 
 impl EdgeRun {
     /// Starts the hosts, and sets the address and the name.
-    pub async fn start(seed: u64, trace: Trace) -> Self {
+    pub async fn start(seed: u64, upgrade: UpgradePlan, trace: Trace) -> Self {
         let began = Instant::now();
         let directory = scratch();
         let lan = FakeLan::default();
         let dns = Arc::new(FakeDns::new("example.com"));
         let prepare = |cluster: &mut Cluster, at| equip_host(cluster, at, &lan, &dns);
-        let site = Box::pin(Site::start_with(directory.path(), seed, prepare)).await;
+        let site = Box::pin(Site::start_with(directory.path(), seed, upgrade, prepare)).await;
 
         let visitor = Visitor::start(lan.clone());
         let rng = StdRng::seed_from_u64(seed);
@@ -115,6 +102,17 @@ impl EdgeRun {
         let set = client.set_setting(EdgeSettings::FLOATING_ADDRESS, &ADDRESS.to_string()).await;
         set.expect("the address is free");
         client.set_setting(EdgeSettings::DNS_NAME, NAME).await.expect("the zone exists");
+    }
+
+    async fn check_incidents(&mut self) -> Checked {
+        for _ in 0..INCIDENTS {
+            let incident = Incident::draw(&mut self.rng);
+            // Short incidents end in the middle of a move.
+            let longest = if self.rng.random() { LONGEST_INCIDENT_MS } else { 6_000 };
+            let time = Duration::from_millis(self.rng.random_range(100..longest));
+            Box::pin(self.check(incident, time)).await?;
+        }
+        Ok(())
     }
 
     /// Lets an incident last for some time, and checks its consequences.
@@ -229,8 +227,7 @@ impl EdgeRun {
     }
 
     async fn pass(&self, time: Duration) {
-        self.site.connect();
-        sleep(time).await;
+        self.site.pass(time).await;
     }
 
     /// Returns false if a condition does not hold in time.

@@ -14,7 +14,7 @@ use jaco_client::Apply;
 use jaco_model::model::{CopyRole, Span, StandbyStatus, WriterStatus};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
 use serde_json::json;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use self::database::{Database, Loss, VOLUME, read_last_write};
 pub use self::incident::Incident;
@@ -24,6 +24,7 @@ use crate::{
     ledger::Site,
     run::{scratch, simulate},
     trace::Trace,
+    upgrade::UpgradePlan,
 };
 
 const INCIDENTS: usize = 2;
@@ -42,13 +43,17 @@ const THREE_HOSTS: u64 = 1;
 
 type Checked = Result<(), Violation>;
 
+/// The usual length of a run, within which its upgrade ends.
+const RUN_TIME: Duration = Duration::from_secs(80);
+
 /// Runs a seed on this thread, with simulated time.
 #[must_use]
 pub fn run(options: Options) -> Report {
     simulate(async {
         let mut rng = StdRng::seed_from_u64(options.seed);
         let after = Duration::from_secs(*[5, 5, 8, 15].choose(&mut rng).expect("it has values"));
-        let mut run = FailoverRun::start(rng, after, Trace::new(options.trace)).await;
+        let upgrade = UpgradePlan::draw(options.seed, RUN_TIME);
+        let mut run = FailoverRun::start(rng, after, upgrade, Trace::new(options.trace)).await;
         if options.seed % 4 == 3 {
             run.remove_watchdog();
         }
@@ -57,18 +62,7 @@ pub fn run(options: Options) -> Report {
         if result.is_ok() && options.seed % 4 == 1 {
             result = Box::pin(run.check_failed_disks()).await;
         }
-        let violation = result.err();
-        if let Some(broken) = &violation {
-            run.note(format_args!("BROKEN {}: {}", broken.invariant, broken.what));
-        }
-
-        Report {
-            violation,
-            ended: run.began.elapsed(),
-            converged: Duration::ZERO,
-            entries: run.site.state().index(),
-            trace: run.trace,
-        }
+        run.site.conclude(result, run.trace).await
     })
 }
 
@@ -86,11 +80,17 @@ pub struct FailoverRun {
 
 impl FailoverRun {
     /// Starts the hosts and applies the database.
-    pub async fn start(mut rng: StdRng, after: Duration, trace: Trace) -> Self {
+    pub async fn start(
+        mut rng: StdRng,
+        after: Duration,
+        upgrade: UpgradePlan,
+        trace: Trace,
+    ) -> Self {
         let began = Instant::now();
         let directory = scratch();
         // The other bits of the site's seed vary the timing of its network and its disks.
-        let site = Box::pin(Site::start(directory.path(), rng.random::<u64>() | THREE_HOSTS)).await;
+        let seed = rng.random::<u64>() | THREE_HOSTS;
+        let site = Box::pin(Site::start(directory.path(), seed, upgrade)).await;
         for host in site.cluster.hosts() {
             host.clock().set_drift(rng.random_range(-MAX_DRIFT_PERMILLE..=MAX_DRIFT_PERMILLE));
             host.set_clock_ahead(rng.random_range(-MAX_SKEW_MS..=MAX_SKEW_MS));
@@ -256,8 +256,7 @@ impl FailoverRun {
     }
 
     async fn pass(&self, time: Duration) {
-        self.site.connect();
-        sleep(time).await;
+        self.site.pass(time).await;
     }
 
     /// Returns false if a condition does not hold in time.

@@ -27,18 +27,23 @@ pub use self::site::Site;
 use crate::{
     run::{Options, Report, scratch, simulate},
     trace::Trace,
+    upgrade::UpgradePlan,
 };
 
 const WEEK: Duration = Duration::from_hours(7 * 24);
+
+/// The usual length of a run, within which its upgrade ends.
+const RUN_TIME: Duration = Duration::from_mins(4);
 
 /// Runs a seed on this thread, with simulated time.
 #[must_use]
 pub fn run(options: Options) -> Report {
     let directory = scratch();
     simulate(async {
-        let site = Site::start(directory.path(), options.seed).await;
+        let upgrade = UpgradePlan::draw(options.seed, RUN_TIME);
+        let site = Site::start(directory.path(), options.seed, upgrade).await;
         let mut operator = Operator::new(site, options.seed, Trace::new(options.trace));
-        let violation = Box::pin(operator.work()).await.err();
-        operator.into_report(violation)
+        let result = Box::pin(operator.work()).await;
+        operator.conclude(result).await
     })
 }

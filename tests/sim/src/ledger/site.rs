@@ -20,15 +20,26 @@ use jaco_model::model::{COPIES_VOLUME_PREFIX, NodeName, NodeStatus, Timestamp, V
 use jaco_raft::raft::voters::voters_of;
 use jaco_runtime::ContainerRuntime as _;
 use jaco_state::state::State;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
-use crate::world::{restore::ClusterBackup, streams::Streams};
+use crate::{
+    Report,
+    invariants::Violation,
+    trace::Trace,
+    upgrade::{Upgrade, UpgradePlan, list_outdated},
+    world::{restore::ClusterBackup, streams::Streams},
+};
+
+/// The time within which a cluster without faults must have finished its upgrade.
+const UPGRADE_TIMEOUT: Duration = Duration::from_mins(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The hosts, with real directories for their volumes.
 pub struct Site {
     /// Their nodes.
     pub cluster: Cluster,
     streams: Streams,
+    upgrade: Upgrade,
     volumes: PathBuf,
     /// A directory on a file server, which all hosts mount.
     share: PathBuf,
@@ -43,12 +54,17 @@ pub struct Site {
 
 impl Site {
     /// Starts a cluster of three hosts, or of four for every fourth seed.
-    pub async fn start(root: &Path, seed: u64) -> Self {
-        Self::start_with(root, seed, |_, _| ()).await
+    pub async fn start(root: &Path, seed: u64, upgrade: UpgradePlan) -> Self {
+        Self::start_with(root, seed, upgrade, |_, _| ()).await
     }
 
     /// Works like [`Self::start`], and lets `prepare` change each host before its node starts.
-    pub async fn start_with(root: &Path, seed: u64, prepare: impl Fn(&mut Cluster, usize)) -> Self {
+    pub async fn start_with(
+        root: &Path,
+        seed: u64,
+        upgrade: UpgradePlan,
+        prepare: impl Fn(&mut Cluster, usize),
+    ) -> Self {
         let began = Instant::now();
         let hosts = if seed.is_multiple_of(4) { 4 } else { 3 };
         let streams = Streams::default();
@@ -64,14 +80,66 @@ impl Site {
             cluster.host(at).engine().keep_volumes_in(&volumes.join(at.to_string()));
             prepare(&mut cluster, at);
         }
+        let upgrade = Upgrade::begin(upgrade, &mut cluster, hosts);
         let cluster = cluster.with_members(hosts).await;
 
         let skipped = Duration::ZERO;
         let blank = BTreeSet::new();
         let isolated = BTreeSet::new();
-        let site = Self { cluster, streams, volumes, share, began, skipped, blank, isolated };
+        let site =
+            Self { cluster, streams, upgrade, volumes, share, began, skipped, blank, isolated };
         site.connect();
         site
+    }
+
+    /// Ends a run with this result. Unless it has failed, the cluster must finish its upgrade.
+    pub(crate) async fn conclude(
+        &self,
+        mut result: Result<(), Violation>,
+        mut trace: Trace,
+    ) -> Report {
+        if result.is_ok() {
+            result = self.finish_upgrade().await;
+        }
+
+        let ended = self.elapsed();
+        trace.note(ended, format_args!("{}", self.upgrade));
+        if let Err(Violation { invariant, what }) = &result {
+            trace.note(ended, format_args!("BROKEN {invariant}: {what}"));
+        }
+        let entries = self.state().index();
+        Report { violation: result.err(), ended, converged: Duration::ZERO, entries, trace }
+    }
+
+    async fn finish_upgrade(&self) -> Result<(), Violation> {
+        self.upgrade.hurry();
+        let deadline = Instant::now() + UPGRADE_TIMEOUT;
+        loop {
+            let outdated = list_outdated(&self.state());
+            if outdated.is_empty() {
+                // This records the end of the last hold.
+                self.upgrade.advance(&self.cluster);
+                return Ok(());
+            }
+            if Instant::now() >= deadline {
+                let invariant = "the cluster reaches the current version";
+                return Err(Violation { invariant, what: outdated.join("; ") });
+            }
+            self.pass(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Lets time pass, with the streams of the current members, and ends the holds that become due.
+    pub async fn pass(&self, time: Duration) {
+        self.connect();
+        let until = Instant::now() + time;
+        loop {
+            self.upgrade.advance(&self.cluster);
+            match self.upgrade.find_next_request().filter(|at| *at < until) {
+                Some(at) => sleep_until(at).await,
+                None => return sleep_until(until).await,
+            }
+        }
     }
 
     /// Connects the streams of the current members.

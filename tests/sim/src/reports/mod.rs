@@ -24,7 +24,7 @@ use jaco_model::model::{
     Remedy, RolloutPhase, VolumeExposure,
 };
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 pub use self::{
     application::Defect,
@@ -43,6 +43,7 @@ use crate::{
     ledger::Site,
     run::{scratch, simulate},
     trace::Trace,
+    upgrade::UpgradePlan,
 };
 
 const VOLUME: &str = "shop/data";
@@ -57,6 +58,9 @@ const PATIENCE: Duration = Duration::from_secs(45);
 const WAIT_TIMEOUT: Duration = Duration::from_mins(9);
 
 type Checked = Result<(), Violation>;
+
+/// The usual length of a run, within which its upgrade ends.
+const RUN_TIME: Duration = Duration::from_secs(200);
 
 /// Runs a seed on this thread, with simulated time.
 #[must_use]
@@ -75,22 +79,14 @@ pub fn run(options: Options) -> Report {
         let futile =
             rng.random_bool(0.6).then(|| Work::draw(incident.list_futile_work(), &mut rng));
 
-        let mut run = Box::pin(ReportsRun::start(rng, project, Trace::new(options.trace))).await;
+        let upgrade = UpgradePlan::draw(options.seed, RUN_TIME);
+        let trace = Trace::new(options.trace);
+        let mut run = Box::pin(ReportsRun::start(rng, project, upgrade, trace)).await;
         let mut result = Box::pin(run.check_work(work)).await;
         if result.is_ok() {
             result = Box::pin(run.check_incident(incident, futile)).await;
         }
-        if let Err(broken) = &result {
-            run.note(format_args!("BROKEN {}: {}", broken.invariant, broken.what));
-        }
-
-        Report {
-            violation: result.err(),
-            ended: run.began.elapsed(),
-            converged: Duration::ZERO,
-            entries: run.site.state().index(),
-            trace: run.trace,
-        }
+        run.site.conclude(result, run.trace).await
     })
 }
 
@@ -117,7 +113,12 @@ pub struct ReportsRun {
 
 impl ReportsRun {
     /// Starts the hosts, and the shop with a backup.
-    pub async fn start(mut rng: StdRng, project: Project, trace: Trace) -> Self {
+    pub async fn start(
+        mut rng: StdRng,
+        project: Project,
+        upgrade: UpgradePlan,
+        trace: Trace,
+    ) -> Self {
         let began = Instant::now();
         let directory = scratch();
         let truth = Arc::new(Mutex::new(Truth::default()));
@@ -127,7 +128,7 @@ impl ReportsRun {
             cluster.host(host).engine().no_such_image(MISTYPED_IMAGE);
         };
         let seed = rng.random::<u64>() | THREE_HOSTS;
-        let site = Box::pin(Site::start_with(directory.path(), seed, prepare)).await;
+        let site = Box::pin(Site::start_with(directory.path(), seed, upgrade, prepare)).await;
 
         let engines = site.cluster.hosts().iter().map(|host| host.engine().clone()).collect();
         let mut run = Self {
@@ -314,8 +315,7 @@ impl ReportsRun {
     async fn pass(&mut self, time: Duration) -> Checked {
         let end = Instant::now() + time;
         while Instant::now() < end {
-            self.site.connect();
-            sleep(LOOK_INTERVAL.min(end - Instant::now())).await;
+            self.site.pass(LOOK_INTERVAL.min(end - Instant::now())).await;
             Box::pin(self.look()).await?;
         }
         Ok(())

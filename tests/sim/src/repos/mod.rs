@@ -17,7 +17,9 @@ pub use self::{
     disturbance::Disturbance,
     site::{RepoSite, URL, named},
 };
-use crate::{Options, Report, invariants::Violation, run::simulate, trace::Trace};
+use crate::{
+    Options, Report, invariants::Violation, run::simulate, trace::Trace, upgrade::UpgradePlan,
+};
 
 /// With more, the first revisions would be pruned.
 const ROUNDS: u32 = 5;
@@ -52,28 +54,21 @@ const WORK: [Work; 9] = [
     Work::Stop,
 ];
 
+/// The usual length of a run, within which its upgrade ends.
+const RUN_TIME: Duration = Duration::from_secs(450);
+
 /// Runs a seed on this thread, with simulated time.
 #[must_use]
 pub fn run(options: Options) -> Report {
     simulate(async {
         let mut run = Box::pin(RepoRun::start(&options)).await;
-        let mut violation = None;
+        let mut result = Ok(());
         for round in 1..=ROUNDS {
-            if let Err(broken) = Box::pin(run.run_round(round)).await {
-                let Violation { invariant, what } = &broken;
-                run.trace.note(run.began.elapsed(), format_args!("BROKEN {invariant}: {what}"));
-                violation = Some(broken);
-                break;
+            if result.is_ok() {
+                result = Box::pin(run.run_round(round)).await;
             }
         }
-
-        Report {
-            violation,
-            ended: run.began.elapsed(),
-            converged: Duration::ZERO,
-            entries: run.git.site.state().index(),
-            trace: run.trace,
-        }
+        run.git.site.conclude(result, run.trace).await
     })
 }
 
@@ -103,7 +98,9 @@ struct RepoRun {
 impl RepoRun {
     async fn start(options: &Options) -> Self {
         let began = Instant::now();
-        let git = RepoSite::start(options.seed, RepoOptions::new().with_allow_builds(true)).await;
+        let upgrade = UpgradePlan::draw(options.seed, RUN_TIME);
+        let repo = RepoOptions::new().with_allow_builds(true);
+        let git = RepoSite::start(options.seed, upgrade, repo).await;
         git.label_builders().await;
         let first = git.forge.push(
             "main",

@@ -10,9 +10,9 @@ use jaco_model::model::{
     StackState, StackStatus,
 };
 use jaco_state::summary::repos::describe_stacks;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use crate::{ledger::Site, run::scratch};
+use crate::{ledger::Site, run::scratch, upgrade::UpgradePlan};
 
 /// The URL of the repository, which is never contacted.
 pub const URL: &str = "https://git.example/ann/infra.git";
@@ -38,7 +38,7 @@ pub fn named(deployment: &str) -> DeploymentName {
 
 impl RepoSite {
     /// Starts the hosts, and adds the repository while it is empty.
-    pub async fn start(seed: u64, options: RepoOptions) -> Self {
+    pub async fn start(seed: u64, upgrade: UpgradePlan, options: RepoOptions) -> Self {
         let directory = scratch();
         let forge = FakeForge::default();
         let prepare = |cluster: &mut Cluster, at| {
@@ -46,7 +46,7 @@ impl RepoSite {
             let tools = forge.connect(move |name| engine.add_built_image(name));
             cluster.configure(at, move |builder| builder.repo_tools(Arc::clone(&tools)));
         };
-        let site = Box::pin(Site::start_with(directory.path(), seed, prepare)).await;
+        let site = Box::pin(Site::start_with(directory.path(), seed, upgrade, prepare)).await;
         let repo = "infra".parse().expect("the name is valid");
         let this = Self { site, forge, repo, _directory: directory };
         this.wait_until(|| this.site.is_whole()).await;
@@ -119,8 +119,7 @@ impl RepoSite {
 
     /// Lets simulated time pass.
     pub async fn pass(&self, time: Duration) {
-        self.site.connect();
-        sleep(time).await;
+        self.site.pass(time).await;
     }
 
     /// Returns false if a condition does not hold in time.

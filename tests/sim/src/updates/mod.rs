@@ -15,7 +15,9 @@ use serde_json::json;
 use tokio::time::Instant;
 
 pub use self::site::{APPLICATION, DAMAGE, DATABASE, FILES, UpdateSite, describe_shop};
-use crate::{Options, Report, invariants::Violation, run::simulate, trace::Trace};
+use crate::{
+    Options, Report, invariants::Violation, run::simulate, trace::Trace, upgrade::UpgradePlan,
+};
 
 const ROUNDS: u32 = 3;
 /// The number of times that the operator follows the advice. Only the first time is disturbed.
@@ -44,6 +46,9 @@ const INTERFERENCES: [Interference; 10] = {
     [Nothing, LeaderLost, HomeLost, HomeCutOff, PowerFailure, Move, Backup, Stop, Scale, Restart]
 };
 
+/// The usual length of a run, within which its upgrade ends.
+const RUN_TIME: Duration = Duration::from_mins(3);
+
 /// Runs a seed on this thread, with simulated time.
 #[must_use]
 pub fn run(options: Options) -> Report {
@@ -55,17 +60,7 @@ pub fn run(options: Options) -> Report {
                 result = Box::pin(run.run_round()).await;
             }
         }
-        if let Err(Violation { invariant, what }) = &result {
-            run.note(&format!("BROKEN {invariant}: {what}"));
-        }
-        let entries = run.shop.site.state().index();
-        Report {
-            violation: result.err(),
-            ended: run.began.elapsed(),
-            converged: Duration::ZERO,
-            entries,
-            trace: run.trace,
-        }
+        run.shop.site.conclude(result, run.trace).await
     })
 }
 
@@ -82,7 +77,8 @@ impl UpdateRun {
         let mut rng = StdRng::seed_from_u64(options.seed);
         let policies = [json!({}), json!({"copy": "10s"}), json!({"consistency": "stop"})];
         let jaco = json!({"volumes": {"data": policies.choose(&mut rng)}});
-        let shop = UpdateSite::start(options.seed, &jaco).await;
+        let upgrade = UpgradePlan::draw(options.seed, RUN_TIME);
+        let shop = UpdateSite::start(options.seed, upgrade, &jaco).await;
         let key = RecoveryKey::generate().recipient().to_string();
         shop.site.client().set_setting("recovery_key", &key).await.expect("the cluster is whole");
 

@@ -11,9 +11,9 @@ use jaco_runtime::container::{Container, ContainerStatus, label};
 use jaco_state::{state::State, summary};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use crate::{ledger::Site, repos::named, run::scratch};
+use crate::{ledger::Site, repos::named, run::scratch, upgrade::UpgradePlan};
 
 const TICK: Duration = Duration::from_millis(200);
 const WAIT_TIMEOUT: Duration = Duration::from_mins(5);
@@ -57,9 +57,9 @@ pub fn describe_shop() -> Value {
 
 impl UpdateSite {
     /// Starts the hosts, and applies the shop with these keys of jaco.yaml.
-    pub async fn start(seed: u64, jaco: &Value) -> Self {
+    pub async fn start(seed: u64, upgrade: UpgradePlan, jaco: &Value) -> Self {
         let directory = scratch();
-        let site = Box::pin(Site::start(directory.path(), seed)).await;
+        let site = Box::pin(Site::start(directory.path(), seed, upgrade)).await;
         let mut own = Self {
             site,
             shop: named("shop"),
@@ -193,7 +193,7 @@ impl UpdateSite {
     pub async fn wait_until(&mut self, holds: impl Fn(&Self) -> bool) -> bool {
         let began = Instant::now();
         while began.elapsed() < WAIT_TIMEOUT {
-            sleep(TICK).await;
+            self.site.pass(TICK).await;
             self.site.connect();
             self.tick();
             if holds(self) {

@@ -51,6 +51,7 @@ use crate::{
     sabotage::Sabotage,
     scenario::{DataSource, Operation, Scenario},
     trace::Trace,
+    upgrade::{Upgrade, UpgradePlan},
 };
 
 /// An error of the simulation itself.
@@ -88,6 +89,8 @@ pub struct World {
     pub operations: OperationLog,
     /// The progress from a backup to the restored cluster.
     pub recovery: Recovery,
+    /// The nodes that are held at the last release.
+    pub(crate) upgrade: Upgrade,
     /// The committed state with the highest index so far.
     newest: Arc<State>,
     /// The streams between nodes, in scenarios about data.
@@ -143,6 +146,8 @@ impl World {
                 cluster.set_peers(at, streams.peers_of(&host_name(at)));
             }
         }
+        let plan = UpgradePlan::draw(scenario.seed, scenario.length);
+        let upgrade = Upgrade::begin(plan, &mut cluster, scenario.members);
         cluster = cluster.with_members(scenario.members).await;
         let mut world = Self {
             cluster,
@@ -152,6 +157,7 @@ impl World {
             attempts: BTreeMap::new(),
             operations: OperationLog::default(),
             recovery: Recovery::default(),
+            upgrade,
             newest: Arc::default(),
             streams,
             joins: Arc::default(),

@@ -14,7 +14,7 @@ use jaco_runtime::container::{Container, label};
 use jaco_state::{state::State, summary};
 
 use super::World;
-use crate::scenario::Deployment;
+use crate::{scenario::Deployment, upgrade::list_outdated};
 
 impl World {
     /// Returns all differences. The list is empty when the cluster has converged.
@@ -24,6 +24,7 @@ impl World {
         self.unsettled_members(&mut left);
         if let Some(state) = self.cluster.leader().and_then(|at| self.cluster.host(at).state()) {
             unsettled_nodes(&state, &mut left);
+            left.extend(list_outdated(&state));
             unsettled_deployments(&state, &mut left);
             self.unsettled_containers(&state, &mut left);
         } else {

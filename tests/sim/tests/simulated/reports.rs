@@ -3,6 +3,7 @@
 use jaco_sim::{
     reports::{Defect, Incident, Project, ReportsRun, Work},
     trace::Trace,
+    upgrade::UpgradePlan,
 };
 use rand::{SeedableRng as _, rngs::StdRng};
 
@@ -15,7 +16,13 @@ const PROJECT: Project = Project {
 };
 
 async fn start(project: Project) -> ReportsRun {
-    Box::pin(ReportsRun::start(StdRng::seed_from_u64(1), project, Trace::new(true))).await
+    Box::pin(ReportsRun::start(
+        StdRng::seed_from_u64(1),
+        project,
+        UpgradePlan::Finished,
+        Trace::new(true),
+    ))
+    .await
 }
 
 async fn check(project: Project, incident: Incident, futile: Option<Work>) {

@@ -92,17 +92,8 @@ impl Operator {
         }
     }
 
-    pub(super) fn into_report(mut self, violation: Option<Violation>) -> Report {
-        if let Some(Violation { invariant, what }) = &violation {
-            self.note(format_args!("BROKEN {invariant}: {what}"));
-        }
-        Report {
-            violation,
-            ended: self.site.elapsed(),
-            converged: Duration::ZERO,
-            entries: self.site.state().index(),
-            trace: self.trace,
-        }
+    pub(super) async fn conclude(self, result: Checked<()>) -> Report {
+        self.site.conclude(result, self.trace).await
     }
 
     /// Carries out the commands of a run, repairs the hosts, and lets everything expire that may.
@@ -247,7 +238,7 @@ impl Operator {
     async fn wait_until(&mut self, holds: impl Fn(&Self) -> bool) -> Checked<bool> {
         let began = self.site.elapsed();
         while self.site.elapsed() - began < WAIT_TIMEOUT {
-            sleep(TICK).await;
+            self.site.pass(TICK).await;
             self.site.connect();
             self.follow_transfers()?;
             self.write()?;

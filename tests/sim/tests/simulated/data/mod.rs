@@ -31,7 +31,7 @@ use jaco_model::model::{
     DeploymentName, Intent, MountSource, NodeName, VolumeBackup, VolumeCopy, VolumeTransfer,
 };
 use jaco_runtime::container::{ContainerStatus, label};
-use jaco_sim::{ledger::Site, world::restore::ClusterBackup};
+use jaco_sim::{ledger::Site, upgrade::UpgradePlan, world::restore::ClusterBackup};
 use jaco_state::state::State;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -96,7 +96,7 @@ impl Shop {
 
     async fn start_with_seed(seed: u64) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let site = Box::pin(Site::start(directory.path(), seed)).await;
+        let site = Box::pin(Site::start(directory.path(), seed, UpgradePlan::Finished)).await;
         let shop = Self { site, _directory: directory };
         shop.wait_until("a whole cluster", |_| shop.site.is_whole()).await;
 

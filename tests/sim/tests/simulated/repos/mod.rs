@@ -11,7 +11,10 @@ use std::{collections::BTreeSet, time::Duration};
 
 use jaco_client::{RepoOptions, SyncOptions};
 use jaco_model::model::{GitCommit, StackState};
-use jaco_sim::repos::{RepoSite, named};
+use jaco_sim::{
+    repos::{RepoSite, named},
+    upgrade::UpgradePlan,
+};
 
 /// Simulated time for two polls, and for a problem to be listed.
 const POLLS: Duration = Duration::from_secs(130);
@@ -24,7 +27,7 @@ fn render_web(version: u32) -> String {
 
 async fn start(options: RepoOptions, files: &[(&str, &str)]) -> RepoSite {
     jaco_sim::runner::lower_priority();
-    let git = Box::pin(RepoSite::start(1, options)).await;
+    let git = Box::pin(RepoSite::start(1, UpgradePlan::Finished, options)).await;
     push(&git, files).await;
     git
 }

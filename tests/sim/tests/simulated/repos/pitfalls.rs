@@ -4,7 +4,7 @@ use jaco_git::testing::FakeOperation;
 use jaco_model::model::{
     CommitState, Hazard, NotificationChannel, NotificationKind, ProblemKind, QueuedMessage,
 };
-use jaco_sim::repos::Disturbance;
+use jaco_sim::{repos::Disturbance, upgrade::UpgradePlan};
 use jaco_state::command::{RepoChange, SyncStep, UpdateRepo};
 
 use super::*;
@@ -166,7 +166,7 @@ async fn deleted_files_disappear_and_data_lies_in_a_volume() {
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_to_one_of_twenty_stacks_restarts_one_service_and_polls_write_nothing() {
-    let git = Box::pin(RepoSite::start(1, RepoOptions::new())).await;
+    let git = Box::pin(RepoSite::start(1, UpgradePlan::Finished, RepoOptions::new())).await;
     let move_tag = |digit: &str| {
         for host in git.site.cluster.hosts() {
             host.engine().move_tag("redis:7", &format!("sha256:{}", digit.repeat(64)));

@@ -15,7 +15,10 @@ use jaco_client::{
     UpdateOptions, UpdateQuery,
 };
 use jaco_model::model::{ImageUpdate, ImageUpdateState};
-use jaco_sim::updates::{APPLICATION, DATABASE, FILES, UpdateSite, describe_shop};
+use jaco_sim::{
+    updates::{APPLICATION, DATABASE, FILES, UpdateSite, describe_shop},
+    upgrade::UpgradePlan,
+};
 use serde_json::{Value, json};
 
 const HOUR: Duration = Duration::from_hours(1);
@@ -38,7 +41,7 @@ impl DerefMut for Shop {
 
 impl Shop {
     async fn start(jaco: Value) -> Self {
-        Self(Box::pin(UpdateSite::start(1, &jaco)).await)
+        Self(Box::pin(UpdateSite::start(1, UpgradePlan::Finished, &jaco)).await)
     }
 
     fn client(&self) -> Client {

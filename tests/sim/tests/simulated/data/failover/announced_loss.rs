@@ -18,6 +18,7 @@ use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
 use jaco_sim::{
     failover::{FailoverRun, Incident},
     trace::Trace,
+    upgrade::UpgradePlan,
 };
 use jaco_test_machine::reserve_address;
 use rand::{SeedableRng as _, rngs::StdRng};
@@ -62,7 +63,9 @@ impl Shop {
 #[tokio::test(start_paused = true)]
 async fn the_loss_includes_what_is_written_under_a_frozen_daemon_without_a_watchdog() {
     let rng = StdRng::seed_from_u64(1);
-    let mut run = Box::pin(FailoverRun::start(rng, seconds(15), Trace::new(true))).await;
+    let mut run =
+        Box::pin(FailoverRun::start(rng, seconds(15), UpgradePlan::Finished, Trace::new(true)))
+            .await;
     run.remove_watchdog();
 
     for time in [4, 22, 40, 70].map(seconds) {

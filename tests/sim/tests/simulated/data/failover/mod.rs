@@ -13,6 +13,7 @@ use jaco_runtime::{ContainerRuntime as _, container::label, testing::Op};
 use jaco_sim::{
     failover::{FailoverRun, Incident},
     trace::Trace,
+    upgrade::UpgradePlan,
 };
 use rand::{SeedableRng as _, rngs::StdRng};
 use serde_json::{Value, json};
@@ -78,7 +79,9 @@ impl Shop {
 #[tokio::test(start_paused = true)]
 async fn no_incident_does_harm_whether_it_is_shorter_or_longer_than_after() {
     let rng = StdRng::seed_from_u64(1);
-    let mut run = Box::pin(FailoverRun::start(rng, seconds(15), Trace::new(true))).await;
+    let mut run =
+        Box::pin(FailoverRun::start(rng, seconds(15), UpgradePlan::Finished, Trace::new(true)))
+            .await;
 
     for incident in Incident::ALL {
         for time in [seconds(4), seconds(70)] {
