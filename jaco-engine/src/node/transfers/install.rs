@@ -1,7 +1,7 @@
 //! Turns a copy into volumes by renaming directories. Each step may be repeated after a crash.
 
 use std::{
-    fs,
+    fs, io,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
 };
@@ -83,8 +83,10 @@ impl NodeTransfers {
         };
 
         // Once a volume has given its data away, the only way is forward.
-        let previous = fs::read_dir(locate_data_in_copy(&store, &transfer.previous_data()));
-        let has_begun = previous.is_ok_and(|mut roots| roots.next().is_some());
+        let has_begun = match fs::read_dir(locate_data_in_copy(&store, &transfer.previous_data())) {
+            Ok(mut roots) => roots.next().is_some(),
+            Err(unreadable) => unreadable.kind() != io::ErrorKind::NotFound,
+        };
         let has_unbound = self.has_unbound(plan).await.map_err(TransferError::into_retry)?;
         Err(if has_begun || has_unbound { error.into_retry() } else { error })
     }

@@ -1,8 +1,13 @@
 //! Takes the volumes that have moved out of the engine, so that nothing can start on their outdated
 //! data. Each step may be repeated after a crash.
 
-use std::{fs, path::PathBuf, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
+use jaco_model::model::CopyId;
 use jaco_runtime::container::RuntimeError;
 use jaco_state::{command::role_of_replaced, state::Transfer};
 use jaco_volumes::Mirror;
@@ -75,8 +80,19 @@ impl NodeTransfers {
         }
 
         let store = self.open_store().await?;
-        let is_retired = locate_data_in_copy(&store, &transfer.previous_data()).join(name).exists();
+        let is_retired = self.is_set_aside(&store, &transfer.previous_data(), name)?;
         Ok(is_retired.then(PathBuf::new))
+    }
+
+    /// Returns whether a copy has received the directory of a volume.
+    pub(super) fn is_set_aside(
+        &self,
+        store: &Path,
+        copy: &CopyId,
+        name: &str,
+    ) -> Result<bool, TransferError> {
+        let found = locate_data_in_copy(store, copy).join(name).try_exists();
+        found.map_err(|error| TransferError::from_copy(&self.api.node, error.into()))
     }
 
     /// Takes the mark off a volume whose data is gone. A container may keep the volume in the

@@ -9,9 +9,7 @@ use jaco_state::{
     state::{State, VolumeRecord},
 };
 
-use super::{
-    NodeTransfers, description::Arrival, error::TransferError, store::locate_data_in_copy,
-};
+use super::{NodeTransfers, description::Arrival, error::TransferError};
 use crate::node::containers::volumes::inventory::has_random_name;
 
 impl NodeTransfers {
@@ -50,9 +48,10 @@ impl NodeTransfers {
         let directory = volume.and_then(|volume| volume.path);
 
         // The store is not created for this question: the engine's files may be out of reach.
-        let store = self.find_store().await?;
-        let is_moved =
-            store.is_some_and(|store| locate_data_in_copy(&store, id).join(&name).exists());
+        let is_moved = match self.find_store().await? {
+            Some(store) => self.is_set_aside(&store, id, &name)?,
+            None => false,
+        };
         if directory.is_none() && !is_moved {
             return Ok(false);
         }
