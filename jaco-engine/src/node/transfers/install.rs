@@ -187,7 +187,11 @@ impl NodeTransfers {
         let request = self.describe_volume(volume);
         // A directory of the host may be a mount point, so it cannot be exchanged. It stays.
         if let Some(directory) = self.find_binding(&request.name).await? {
-            tracing::info!(volume = %volume.id, ?directory, "unbinding a volume from its directory");
+            tracing::info!(
+                volume = %volume.id,
+                ?directory,
+                "unbinding a volume from its directory"
+            );
             self.runtime.remove_volume(&request.name).await?;
         }
         self.runtime.create_volume(&request).await?;
