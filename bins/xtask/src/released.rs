@@ -8,7 +8,11 @@ use crate::{
 };
 
 /// The commits of the releases, oldest first.
-pub(crate) const RELEASES: &[&str] = &["f211ff6", "6d25d42", "a3453f5"];
+pub(crate) const RELEASES: &[&str] = &["f211ff6", "6d25d42", "a3453f5", "7d58c15"];
+/// The commit of the oldest release that may share a cluster with this version.
+pub(crate) const OLDEST_SUPPORTED_RELEASE: &str = "7d58c15";
+/// The commit of the release before that one.
+pub(crate) const OUTDATED_RELEASE: &str = "a3453f5";
 /// The commit of the latest release.
 pub(crate) const LATEST_RELEASE: &str = RELEASES[RELEASES.len() - 1];
 

@@ -29,13 +29,16 @@ const RUNTIME_SUITES: &[&str] =
 /// Number of engines of each release that share these tests. The tests mostly wait, and none may run beside another on the
 /// same engine.
 const RUNTIME_HOSTS: u8 = 3;
-/// The scenarios that start with the binaries of a release, each with the oldest release that has what it needs.
-const UPGRADE_SCENARIOS: &[(&str, &str)] = &[
-    ("restarts_and_upgrades_leave_containers_alone", "f211ff6"),
-    ("a_cluster_is_upgraded_and_goes_back_under_load", "f211ff6"),
-    ("an_upgrade_keeps_every_container_on_its_storage", "6d25d42"),
-    ("a_changed_line_costs_its_layer_and_reaches_a_released_node", "6d25d42"),
-    ("guards_moves_and_backups_work_while_versions_are_mixed", "a3453f5"),
+/// The scenario that upgrades a single node. It starts with each release.
+const SINGLE_NODE_UPGRADE: &str = "restarts_and_upgrades_leave_containers_alone";
+/// The scenarios that mix versions in a cluster. They start with the oldest supported release.
+const ROLLING_UPGRADES: &[&str] = &[
+    "a_cluster_is_upgraded_and_goes_back_under_load",
+    "an_upgrade_keeps_every_container_on_its_storage",
+    "a_changed_line_costs_its_layer_and_reaches_a_released_node",
+    "guards_moves_and_backups_work_while_versions_are_mixed",
+    "an_upgrade_keeps_the_repository_the_safety_point_and_the_floating_address",
+    "an_older_cluster_is_told_the_way_and_loses_nothing",
 ];
 
 /// The programs that run on the rig. They are built before it starts, so that no host waits for cargo.
@@ -81,10 +84,11 @@ impl RigPrograms {
     /// Runs the scenarios about upgrades with the binaries of a release.
     pub(super) fn test_upgrades(&self, release: &str) -> Result<()> {
         let earlier = released::build_binaries(release)?;
-        let age = |commit| released::RELEASES.iter().position(|known| *known == commit);
-        let possible = UPGRADE_SCENARIOS.iter().filter(|(_, since)| age(*since) <= age(release));
-        let mut scenarios =
-            self.select_scenarios(&possible.map(|(name, _)| name).collect::<Vec<_>>());
+        let mut scenarios = self.select_scenarios(&[SINGLE_NODE_UPGRADE]);
+        if release == released::OLDEST_SUPPORTED_RELEASE {
+            let outdated = released::build_binaries(released::OUTDATED_RELEASE)?;
+            scenarios.args(ROLLING_UPGRADES).env("JACO_OUTDATED_BIN_DIR", outdated);
+        }
         PassedChecks::inherit().hand_down(release, &mut scenarios);
         scenarios.env("JACO_EARLIER_JACOD", earlier.join("jacod"));
         run(scenarios.env("JACO_EARLIER_JACO", earlier.join("jaco")))

@@ -178,6 +178,8 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     sidecars::sidecars_follow_their_main_containers,
     upgrades::a_cluster_is_upgraded_and_goes_back_under_load,
     data::an_upgrade_keeps_every_container_on_its_storage,
+    data::an_upgrade_keeps_the_repository_the_safety_point_and_the_floating_address,
+    data::an_older_cluster_is_told_the_way_and_loses_nothing,
     builds::common_projects_are_built_and_run_on_three_hosts,
     images::an_image_is_sent_once_and_outlives_its_host,
     images::an_interrupted_push_of_single_layers_is_resumed,

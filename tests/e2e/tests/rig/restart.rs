@@ -1,9 +1,9 @@
 //! Tests that containers keep running when the daemon or the engine restarts.
 
-use std::{collections::BTreeSet, fs, time::Duration};
+use std::{collections::BTreeSet, fs, process::Command, time::Duration};
 
 use jaco_e2e::{Bench, Outcome, observe};
-use jaco_harness::{NodeOptions, Timeout, until};
+use jaco_harness::{Binaries, NodeOptions, Run as _, Timeout, until};
 
 use crate::stacks::{QUIET, named, shell};
 
@@ -16,11 +16,16 @@ pub(crate) fn start_times(bench: &Bench) -> Outcome<StartTimes> {
 }
 
 pub(crate) fn restarts_and_upgrades_leave_containers_alone(bench: &mut Bench) -> Outcome {
-    let present = bench.prepare(&NodeOptions::default())?.binaries_mut().jacod.clone();
+    let present = bench.prepare(&NodeOptions::default())?.binaries_mut().clone();
     // Allows to test an upgrade from an earlier version.
-    if let Some(earlier) = std::env::var_os("JACO_EARLIER_JACOD") {
-        bench.node_mut().binaries_mut().jacod = earlier.into();
+    let mut earlier = present.clone();
+    if let Some(jacod) = std::env::var_os("JACO_EARLIER_JACOD") {
+        earlier.jacod = jacod.into();
     }
+    if let Some(jaco) = std::env::var_os("JACO_EARLIER_JACO") {
+        earlier.jaco = jaco.into();
+    }
+    bench.node_mut().binaries_mut().clone_from(&earlier);
     bench.form()?;
     let shop = bench.example("shop")?;
     bench.cli().run(&["apply", &shop.manifest(), "--wait=90s"])?;
@@ -45,18 +50,20 @@ pub(crate) fn restarts_and_upgrades_leave_containers_alone(bench: &mut Bench) ->
     bench.node_mut().start()?;
     settle(bench, &before)?;
 
+    // A single node may skip releases.
+    let config = bench.node().config();
+    Command::new(&present.jacod).arg("--check-data").arg("--config").arg(config).text()?;
+
     // Simulates an upgrade: starts another file with the same data.
     bench.node_mut().stop()?;
     let new = bench.scratch()?.join("jacod-new");
-    fs::copy(&present, &new)?;
+    fs::copy(&present.jacod, &new)?;
     let node = bench.node_mut();
-    node.binaries_mut().jacod = new;
+    *node.binaries_mut() = Binaries { jacod: new, ..present };
     node.start()?;
     settle(bench, &before)?;
     // The command line can be of an earlier version, too.
-    if let Some(earlier) = std::env::var_os("JACO_EARLIER_JACO") {
-        bench.node_mut().binaries_mut().jaco = earlier.into();
-    }
+    bench.node_mut().binaries_mut().jaco = earlier.jaco;
     bench.cli().run(&["restart", "data", "--wait=60s"])?;
     assert_eq!(mark(bench, "cat /data/mark")?, "kept", "volumes of before are taken over");
     let status = bench.cli().json(&["get", "deployments"])?;

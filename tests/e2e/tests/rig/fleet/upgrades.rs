@@ -23,9 +23,6 @@ const REPLICAS: usize = 6;
 /// The replicas of the deployment that is changed while the nodes run two versions.
 const FURTHER_REPLICAS: usize = 3;
 
-/// This version breaks off open requests when it stops. So the manual says to take its host out of the load balancer first.
-const VERSION_WITHOUT_DRAIN: &str = "0.1.0";
-
 /// Plays `jaco-upgrade.service` on all hosts, and the operator of nodes without requests.
 pub(super) struct HostUpgrader {
     former: PathBuf,
@@ -40,7 +37,7 @@ pub(super) struct HostUpgrader {
 
 impl HostUpgrader {
     /// Forms a cluster of the earlier version, if there is one.
-    fn form_cluster(fleet: &mut Fleet) -> Outcome<Self> {
+    pub(super) fn form_cluster(fleet: &mut Fleet) -> Outcome<Self> {
         Self::form_with_daemon(fleet, std::env::var_os("JACO_EARLIER_JACOD").map(PathBuf::from))
     }
 
@@ -74,7 +71,6 @@ impl HostUpgrader {
     pub(super) fn run(
         &self,
         fleet: &mut Fleet,
-        balancer: Option<&Balancer>,
         arguments: &[&str],
         mut check: impl FnMut(&mut Fleet, usize) -> Outcome,
     ) -> Outcome {
@@ -91,7 +87,7 @@ impl HostUpgrader {
                 }
             })?;
             let Some((n, back)) = next else { break };
-            self.replace(fleet, balancer, n, back, &mut check)?;
+            self.replace(fleet, n, back, &mut check)?;
         }
         assert_eq!(command.exit_code(), Some(0), "{}", command.tail(20));
         Ok(())
@@ -100,7 +96,6 @@ impl HostUpgrader {
     fn replace(
         &self,
         fleet: &mut Fleet,
-        balancer: Option<&Balancer>,
         n: usize,
         back: bool,
         check: &mut impl FnMut(&mut Fleet, usize) -> Outcome,
@@ -127,14 +122,7 @@ impl HostUpgrader {
             false => fs::write(&held, &self.held)?,
         }
         replace_link(daemon[usize::from(back)], &installed_link(node.data_dir()))?;
-        let balancer = balancer.filter(|_| from == VERSION_WITHOUT_DRAIN);
-        if let Some(balancer) = balancer {
-            balancer.disable(n)?;
-        }
         let took = node.restart()?;
-        if let Some(balancer) = balancer {
-            balancer.enable(n);
-        }
         fleet.record("restart", format!("{took:.1?}"));
         check(fleet, n)?;
         record("succeeded", Some("2027-01-02T03:04:05Z"))?;
@@ -224,7 +212,7 @@ fn start_load(fleet: &Fleet) -> Outcome<(Balancer, Load)> {
 }
 
 /// Waits until each node reports such a version for all nodes.
-fn wait_for_versions(fleet: &Fleet, is_expected: impl Fn(&str) -> bool) -> Outcome {
+pub(super) fn wait_for_versions(fleet: &Fleet, is_expected: impl Fn(&str) -> bool) -> Outcome {
     let all_match = |nodes: &Value| {
         let mut nodes = nodes.as_array().into_iter().flatten();
         nodes.all(|node| node["version"].as_str().is_some_and(&is_expected))
@@ -248,7 +236,7 @@ pub(crate) fn a_cluster_is_upgraded_and_goes_back_under_load(fleet: &mut Fleet) 
     let mut containers = start_times(fleet, "app")?;
 
     let mut is_changed = false;
-    upgrader.run(fleet, Some(&balancer), &["--url", &upgrader.url, "--hold"], |fleet, n| {
+    upgrader.run(fleet, &["--url", &upgrader.url, "--hold"], |fleet, n| {
         assert_eq!(start_times(fleet, "app")?, containers, "after the upgrade of host {n}");
         if !is_changed {
             containers = change_cluster(fleet, n)?;
@@ -258,7 +246,7 @@ pub(crate) fn a_cluster_is_upgraded_and_goes_back_under_load(fleet: &mut Fleet) 
     })?;
     wait_for_versions(fleet, |version| version.contains("+runs."))?;
 
-    upgrader.run(fleet, Some(&balancer), &["abort"], |fleet, n| {
+    upgrader.run(fleet, &["abort"], |fleet, n| {
         assert_eq!(start_times(fleet, "app")?, containers, "after the return of host {n}");
         Ok(())
     })?;

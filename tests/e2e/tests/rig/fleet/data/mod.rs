@@ -28,6 +28,7 @@ mod previews;
 mod project;
 mod protection;
 mod repos;
+mod rolling_upgrade;
 mod tasks;
 mod testbed;
 mod transfers;
@@ -71,6 +72,10 @@ pub(crate) use protection::{
     a_drill_fails_unless_the_backup_is_of_use, five_commands_bring_back_what_one_has_protected,
 };
 pub(crate) use repos::{a_push_puts_the_shop_online, a_repository_is_read_with_a_deploy_key};
+pub(crate) use rolling_upgrade::{
+    an_older_cluster_is_told_the_way_and_loses_nothing,
+    an_upgrade_keeps_the_repository_the_safety_point_and_the_floating_address,
+};
 pub(crate) use tasks::tasks_restore_and_repair_a_database_and_leave_nothing;
 use testbed::Testbed;
 pub(crate) use transfers::{

@@ -171,7 +171,7 @@ pub(crate) fn a_floating_address_is_handed_over_before_planned_work(fleet: &mut 
     }
 
     let upgrade = Visits::during(fleet, site, |fleet| {
-        upgrader.run(fleet, None, &["--url", &upgrader.url, "--hold"], |_, _| Ok(()))
+        upgrader.run(fleet, &["--url", &upgrader.url, "--hold"], |_, _| Ok(()))
     });
     upgrade?.assert_all_served(fleet, "upgrade");
 

@@ -20,6 +20,7 @@ use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::{Run as _, Timeout};
 pub(crate) use mesh::clients_are_led_away_from_a_broken_mesh;
 pub(crate) use records::dns_records_follow_a_lost_and_a_returning_node;
+pub(super) use visitors::Visits;
 
 use super::{clients, peers};
 

@@ -16,7 +16,7 @@ const VISIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The experience of the clients.
 #[derive(Debug)]
-pub(super) struct Visits {
+pub(in crate::fleet) struct Visits {
     served: usize,
     failures: Vec<String>,
     /// The longest time in which no client was served.
@@ -25,7 +25,7 @@ pub(super) struct Visits {
 
 impl Visits {
     /// Visits `peer.test` from before some work until the site is served after it.
-    pub(super) fn during(
+    pub(in crate::fleet) fn during(
         fleet: &mut Fleet,
         site: SocketAddr,
         work: impl FnOnce(&mut Fleet) -> Outcome,
@@ -56,7 +56,7 @@ impl Visits {
         Ok(Self { served: times.len(), failures, longest_gap })
     }
 
-    pub(super) fn assert_all_served(&self, fleet: &Fleet, occasion: &str) {
+    pub(in crate::fleet) fn assert_all_served(&self, fleet: &Fleet, occasion: &str) {
         assert!(self.failures.is_empty(), "{occasion}: {self:?}");
         let Self { served, longest_gap, .. } = self;
         fleet.record(occasion, format!("all {served} served, longest pause {longest_gap:.1?}"));

@@ -76,14 +76,14 @@ pub(crate) fn guards_moves_and_backups_work_while_versions_are_mixed(fleet: &mut
     })?;
     shop.copy_and_back_up(testbed.fleet)?;
     choose_leader(testbed.fleet, FIRST)?;
-    wiki.apply_while_mixed(testbed.fleet, &testbed.fleet.cli(FIRST))?;
+    wiki.apply(testbed.fleet, &testbed.fleet.cli(FIRST))?;
     pager.wait_for_problem()?;
 
     // From here on, the cluster writes everything in the current formats.
     upgrade_host(testbed.fleet, LAST)?;
     wait_for_one_version(testbed.fleet)?;
     pager.resolve_problem(&testbed.laptop)?;
-    wiki.apply_after_upgrade(testbed.fleet, &testbed.laptop)?;
+    wiki.apply(testbed.fleet, &testbed.laptop)?;
     for cli in [&testbed.laptop, &earlier] {
         shop.apply_unchanged(testbed.fleet, cli)?;
         shop.change_route(testbed.fleet, cli)?;

@@ -4,7 +4,7 @@ use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::{Cli, Timeout};
 
 use super::super::{
-    project::{Project, WAIT, render_script_service},
+    project::{Project, render_script_service},
     testbed::Testbed,
 };
 use crate::{fleet::route_options::ask, stacks::QUIET};
@@ -34,17 +34,8 @@ impl Wiki {
         Ok(Self(project))
     }
 
-    /// Asserts that a current leader applies the labels only if every node can guard `/admin.php`.
-    pub(super) fn apply_while_mixed(&self, fleet: &Fleet, cli: &Cli) -> Outcome {
-        let output = self.0.try_command(cli, &["apply", WAIT])?;
-        if output.code == 0 {
-            return wait_for_guard(fleet, "/admin.php");
-        }
-        assert!(output.stderr.contains("/admin.php would lose a guard"), "{}", output.stderr);
-        wait_for_guard(fleet, "/admin")
-    }
-
-    pub(super) fn apply_after_upgrade(&self, fleet: &Fleet, cli: &Cli) -> Outcome {
+    /// Applies the labels again, and waits until every node also guards `/admin.php`.
+    pub(super) fn apply(&self, fleet: &Fleet, cli: &Cli) -> Outcome {
         self.0.apply(cli)?;
         wait_for_guard(fleet, "/admin.php")
     }

@@ -17,7 +17,7 @@ const NOBODY: u32 = 65_534;
 const HTTPS_PORT: u16 = 3443;
 const SSH_PORT: u16 = 3022;
 
-pub(super) struct Gitea {
+pub(in crate::fleet::data) struct Gitea {
     directory: PathBuf,
     address: Ipv4Addr,
     token: String,
@@ -25,7 +25,7 @@ pub(super) struct Gitea {
 }
 
 impl Gitea {
-    pub(super) fn start(fleet: &Fleet) -> Outcome<Self> {
+    pub(in crate::fleet::data) fn start(fleet: &Fleet) -> Outcome<Self> {
         let directory = fleet.scratch()?.join("gitea");
         fs::create_dir_all(&directory)?;
         let address = fleet.cluster().rig().gateway();
@@ -68,7 +68,7 @@ impl Gitea {
     }
 
     /// Returns the path of one of its files, such as `token` or `ca.pem`.
-    pub(super) fn locate(&self, file: &str) -> String {
+    pub(in crate::fleet::data) fn locate(&self, file: &str) -> String {
         self.directory.join(file).display().to_string()
     }
 
@@ -104,7 +104,7 @@ impl Gitea {
         Ok(described.split(' ').nth(1).unwrap().to_owned())
     }
 
-    pub(super) fn https_url(&self) -> String {
+    pub(in crate::fleet::data) fn https_url(&self) -> String {
         format!("https://{}:{HTTPS_PORT}/ann/orders.git", self.address)
     }
 
@@ -130,7 +130,7 @@ impl Gitea {
     }
 
     /// Commits a directory and pushes it by force. Returns the commit's hash.
-    pub(super) fn push(&self, directory: &Path, subject: &str) -> Outcome<String> {
+    pub(in crate::fleet::data) fn push(&self, directory: &Path, subject: &str) -> Outcome<String> {
         self.run_git(directory, &["init", "-q"])?;
         self.run_git(directory, &["add", "."])?;
         self.run_git(directory, &["commit", "-q", "-m", subject])?;

@@ -13,7 +13,7 @@ use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::{ApplicationImage, Host, Run as _, Timeout, until};
 use serde_json::{Value, json};
 
-use self::gitea::Gitea;
+pub(super) use self::gitea::Gitea;
 use super::{
     journey::copy_example,
     project::Project,
