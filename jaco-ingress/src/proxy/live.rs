@@ -13,8 +13,8 @@ use super::{
     upstream::endpoint::{EndpointRegistry, UpstreamReplicas},
 };
 use crate::route::{
-    IngressConfig, IngressRouteOptions, LeftOut, PrefixEnd, Route, RoutePolicies, RoutePolicy,
-    Sticky, Table, find_cut_rest, normal,
+    IngressConfig, IngressRouteOptions, LeftOut, PrefixEnd, Route, RoutePolicy, Sticky, Table,
+    find_cut_rest, normal,
 };
 
 /// A route with its state on this node. The fields that every request reads come first, so that they share a cache
@@ -26,7 +26,8 @@ pub(crate) struct LiveRoute {
     pub(super) replicas: UpstreamReplicas,
     pub(super) options: Arc<IngressRouteOptions>,
     pub(super) access: Arc<AccessControl>,
-    pub(super) policy: Option<Box<LivePolicy>>,
+    /// All routes without a policy share one value, which therefore stays in the CPU cache.
+    pub(super) policy: Arc<LivePolicy>,
     /// True if clients without TLS are redirected to HTTPS.
     pub(super) requires_https: bool,
     pub(super) has_certificate: bool,
@@ -38,7 +39,7 @@ pub(crate) struct LiveRoute {
 }
 
 /// The policy of a route with its state on this node.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct LivePolicy {
     /// The rules, whose literal path is normalized.
     pub(super) rules: RoutePolicy,
@@ -52,10 +53,10 @@ pub(super) struct LivePolicy {
 impl LivePolicy {
     fn new(
         route: &Route,
-        mut rules: RoutePolicy,
         identity_headers: Option<Vec<HeaderName>>,
         endpoints: &EndpointRegistry,
     ) -> Self {
+        let mut rules = route.options.policy.clone();
         rules.literal_path = rules.literal_path.map(|path| normal(&path).into_owned());
         let auth = rules.auth.as_ref().map(|auth| {
             let OptionsCache { options, access } = OptionsCache::default();
@@ -65,7 +66,7 @@ impl LivePolicy {
                 replicas: endpoints.replicas(&auth.upstreams, None),
                 options,
                 access,
-                policy: None,
+                policy: Arc::default(),
                 requires_https: false,
                 has_certificate: false,
                 cookie: None,
@@ -83,7 +84,7 @@ impl LivePolicy {
 impl LiveRoute {
     /// Returns whether it matches a normalized path that begins with its prefix.
     fn matches(&self, path: &str, end: PrefixEnd) -> bool {
-        let is_exact = self.policy.as_ref().is_some_and(|policy| policy.rules.exact_path);
+        let is_exact = self.policy.rules.exact_path;
         match self.literal_path() {
             Some(literal) if is_exact => path == literal,
             Some(literal) => path.starts_with(literal),
@@ -93,15 +94,15 @@ impl LiveRoute {
     }
 
     pub(super) fn literal_path(&self) -> Option<&str> {
-        self.policy.as_ref()?.rules.literal_path.as_deref()
+        self.policy.rules.literal_path.as_deref()
     }
 
     pub(super) fn has_upstream_tls(&self) -> bool {
-        self.policy.as_ref().is_some_and(|policy| policy.rules.upstream_tls)
+        self.policy.rules.upstream_tls
     }
 
     pub(super) fn forwards_password(&self) -> bool {
-        self.policy.as_ref().is_some_and(|policy| policy.rules.forward_password)
+        self.policy.rules.forward_password
     }
 
     /// Returns the `Path` of a cookie that browsers send with every request for this route.
@@ -116,7 +117,7 @@ impl LiveRoute {
 
     /// Returns whether its service terminates TLS.
     pub(super) fn passes_tls(&self) -> bool {
-        self.policy.as_ref().is_some_and(|policy| policy.tls_replicas.is_some())
+        self.policy.tls_replicas.is_some()
     }
 
     /// Returns the name of the cookie that keeps clients on one replica, if the route uses one.
@@ -131,7 +132,6 @@ impl LiveRoute {
 #[derive(Debug)]
 pub(super) struct LiveConfig {
     pub(super) config: Arc<IngressConfig>,
-    pub(super) policies: RoutePolicies,
     /// True if any route passes TLS through.
     pub(super) passes_tls: bool,
     pub(super) table: Table<Arc<LiveRoute>>,
@@ -146,7 +146,6 @@ impl LiveConfig {
         let table = Table::compile([]).0;
         Self {
             config: Arc::default(),
-            policies: RoutePolicies::new(),
             passes_tls: false,
             table,
             routes: Vec::new(),
@@ -194,17 +193,16 @@ impl LiveConfig {
 
     pub(super) fn from_config(
         config: IngressConfig,
-        policies: RoutePolicies,
         previous: &Self,
         endpoints: &EndpointRegistry,
         registry: &CounterRegistry,
     ) -> (Self, Vec<LeftOut>) {
         let mut limited = BTreeMap::new();
         let mut cache = OptionsCache::default();
-        let policy_of = |route: &Route| policies.get(&(route.domain.clone(), route.path.clone()));
+        let no_policy = Arc::<LivePolicy>::default();
         let mut identities: BTreeMap<_, Vec<HeaderName>> = BTreeMap::new();
         for route in &config.routes {
-            if let Some(auth) = policy_of(route).and_then(|policy| policy.auth.as_ref()) {
+            if let Some(auth) = &route.options.policy.auth {
                 identities
                     .entry((&route.deployment, &route.service))
                     .or_default()
@@ -212,19 +210,15 @@ impl LiveConfig {
             }
         }
         let mut build_route = |route: &Route| {
-            let rules = policy_of(route);
-            let identity = identities.get(&(&route.deployment, &route.service));
-            let policy = (rules.is_some() || identity.is_some()).then(|| {
-                Box::new(LivePolicy::new(
-                    route,
-                    rules.cloned().unwrap_or_default(),
-                    identity.cloned(),
-                    endpoints,
-                ))
-            });
-            let passthrough = rules.and_then(|rules| rules.passthrough.as_ref());
-            let key = RouteKey::from_route(route);
             let options = &route.options;
+            let identity = identities.get(&(&route.deployment, &route.service));
+            let policy = if options.policy == no_policy.rules && identity.is_none() {
+                Arc::clone(&no_policy)
+            } else {
+                Arc::new(LivePolicy::new(route, identity.cloned(), endpoints))
+            };
+            let passthrough = options.policy.passthrough.as_ref();
+            let key = RouteKey::from_route(route);
             let access = if options.rate_limit.is_some() {
                 let kept = previous.access.get(&key).filter(|kept| kept.matches(options));
                 let own = kept.map_or_else(|| Arc::new(AccessControl::new(options)), Arc::clone);
@@ -255,9 +249,9 @@ impl LiveConfig {
         let entries = routes.iter().map(|(key, live)| (&*key.domain, &*key.path, Arc::clone(live)));
         let (table, left_out) =
             Table::compile_with_literals(entries, |route| route.literal_path().is_some());
-        let passes_tls = policies.values().any(|policy| policy.passthrough.is_some());
+        let passes_tls = routes.iter().any(|(_, route)| route.passes_tls());
         let config = Arc::new(config);
-        (Self { config, policies, passes_tls, table, routes, access: limited }, left_out)
+        (Self { config, passes_tls, table, routes, access: limited }, left_out)
     }
 }
 
@@ -332,19 +326,13 @@ mod tests {
         let next = |previous: &LiveConfig| {
             let endpoints = EndpointRegistry::default();
             let registry = CounterRegistry::default();
-            LiveConfig::from_config(
-                config.clone(),
-                RoutePolicies::new(),
-                previous,
-                &endpoints,
-                &registry,
-            )
-            .0
+            LiveConfig::from_config(config.clone(), previous, &endpoints, &registry).0
         };
         let first = next(&LiveConfig::new());
         let [a, b, c, d] =
             ["a", "b", "c", "d"].map(|host| first.table.find(host, "/").expect("a route"));
         assert!(Arc::ptr_eq(&a.options, &b.options) && Arc::ptr_eq(&a.access, &b.access));
+        assert!(Arc::ptr_eq(&a.policy, &d.policy));
         assert!(Arc::ptr_eq(&c.options, &d.options) && !Arc::ptr_eq(&c.access, &d.access));
         let second = next(&first);
         let kept = second.table.find("c", "/").expect("the same route");

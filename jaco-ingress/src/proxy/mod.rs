@@ -152,26 +152,11 @@ impl Ingress {
     /// Replaces the configuration. Open requests finish with the previous one. Returns the routes that are not served.
     /// Must be called within a tokio runtime.
     pub fn set(&self, config: IngressConfig) -> Vec<LeftOut> {
-        self.set_with_policies(config, RoutePolicies::new())
-    }
-
-    /// Works like [`set`](Self::set), and gives some routes a policy.
-    #[must_use]
-    pub fn set_with_policies(
-        &self,
-        config: IngressConfig,
-        policies: RoutePolicies,
-    ) -> Vec<LeftOut> {
         let shared = &*self.shared;
         let _guard = shared.update_lock.lock_anyway();
         let previous = shared.live.load_full();
-        let (live, left_out) = LiveConfig::from_config(
-            config,
-            policies,
-            &previous,
-            &shared.endpoints,
-            &shared.counters,
-        );
+        let (live, left_out) =
+            LiveConfig::from_config(config, &previous, &shared.endpoints, &shared.counters);
         shared.live.store(Arc::new(live));
         drop(previous);
         shared.endpoints.prune();
@@ -179,14 +164,34 @@ impl Ingress {
         left_out
     }
 
+    /// Works like [`set`](Self::set), after replacing the policy of each route whose domain and path
+    /// are a key of `policies`. A key that matches no route is logged as a warning, so prefer
+    /// setting [`policy`](crate::route::IngressRouteOptions::policy) in the route itself.
+    #[must_use]
+    pub fn set_with_policies(
+        &self,
+        mut config: IngressConfig,
+        mut policies: RoutePolicies,
+    ) -> Vec<LeftOut> {
+        for route in &mut config.routes {
+            if let Some(policy) = policies.remove(&(route.domain.clone(), route.path.clone())) {
+                route.options.policy = policy;
+            }
+        }
+        for (domain, path) in policies.keys() {
+            tracing::warn!(domain, path, "a policy has no effect, because no route matches it");
+        }
+        self.set(config)
+    }
+
     /// Avoids the replicas on nodes that have stopped responding, in routes that have others. Waiting requests move to those
     /// if they can be repeated. Call it again after [`set`](Self::set).
     pub fn avoid_nodes(&self, silent: &BTreeSet<NodeName>) {
         let live = self.shared.live.load();
-        let own = live.config.routes.iter().map(|route| &route.upstreams[..]);
-        self.shared
-            .endpoints
-            .avoid(own.chain(live.policies.values().flat_map(|policy| policy.upstreams())), silent);
+        let routes = &live.config.routes;
+        let services = routes.iter().map(|route| &route.upstreams[..]);
+        let of_policies = routes.iter().flat_map(|route| route.options.policy.upstreams());
+        self.shared.endpoints.avoid(services.chain(of_policies), silent);
     }
 
     /// Returns the current configuration.

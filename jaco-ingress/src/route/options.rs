@@ -6,6 +6,8 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use ipnet::IpNet;
 use zeroize::Zeroizing;
 
+use super::RoutePolicy;
+
 /// The options of a route. By default none is set.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct IngressRouteOptions {
@@ -36,6 +38,8 @@ pub struct IngressRouteOptions {
     pub compress: bool,
     /// The protocol of the service.
     pub protocol: UpstreamProtocol,
+    /// Forward authentication, CORS, TLS passthrough, maintenance and error pages.
+    pub policy: RoutePolicy,
 }
 
 /// Identifies a client whose requests go to one replica.

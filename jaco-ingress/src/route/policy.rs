@@ -1,4 +1,5 @@
-//! Defines what a route does beyond its options: forward authentication, CORS, TLS passthrough, maintenance and error pages.
+//! Defines the policy of a route: forward authentication, CORS, TLS passthrough, maintenance and
+//! error pages.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +11,12 @@ use jaco_model::model::CorsPolicy;
 use super::{Credential, Upstream};
 use crate::proxy::ProxyHeader;
 
-/// The policies of the routes that have one, by domain and path.
+/// Policies by the domain and path of their routes, for
+/// [`Ingress::set_with_policies`](crate::Ingress::set_with_policies).
 pub type RoutePolicies = BTreeMap<(String, String), RoutePolicy>;
 
-/// The additional behaviour of a route. By default there is none.
+/// The guards and pages of a route, in its [options](super::IngressRouteOptions::policy). By
+/// default there are none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RoutePolicy {

@@ -226,12 +226,11 @@ impl IngressTask {
         let https = self.https.is_some();
         let serves_tls = |domain: &str| https && is_secured(domain);
         let passwords = &mut applied.passwords;
-        let mut config = build_ingress_config(&newest, self.meshed, serves_tls, answers, passwords);
-        let policies = policies::build_policies(&newest, &mut config, self.meshed);
+        let config = build_ingress_config(&newest, self.meshed, serves_tls, answers, passwords);
         if applied.passwords.lacks_data_key() && !lacked_a_key {
             tracing::error!("cannot decrypt passwords of routes yet: their users cannot log in");
         }
-        for left_out in self.node_ingress.ingress.set_with_policies(config, policies) {
+        for left_out in self.node_ingress.ingress.set(config) {
             tracing::warn!(
                 domain = left_out.domain,
                 path = left_out.path,

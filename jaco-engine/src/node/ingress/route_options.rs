@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 
 use http::{HeaderName, HeaderValue};
 use jaco_ingress::route::{
-    Credential, HeaderEdits, IngressRouteOptions, RateLimit, Redirect, Sticky, UpstreamProtocol,
+    Credential, HeaderEdits, IngressRouteOptions, RateLimit, Redirect, RoutePolicy, Sticky,
+    UpstreamProtocol,
 };
 use jaco_model::model::{
-    HeaderChanges, RedirectSpec, RequestRate, RouteProtocol, RouteSettings, Sealed, Stickiness,
+    HeaderChanges, PasswordScheme, RedirectSpec, RequestRate, RouteProtocol, RouteSettings, Sealed,
+    Stickiness,
 };
 use jaco_state::seal::{self, Keyring};
 use zeroize::Zeroizing;
@@ -60,13 +62,17 @@ impl RoutePasswords {
 /// decrypted, no user can.
 pub(super) fn convert_options(
     wanted: &RouteSettings,
+    mut policy: RoutePolicy,
     passwords: &mut RoutePasswords,
 ) -> IngressRouteOptions {
     let users = &wanted.basic_auth;
-    let credentials =
-        || users.iter().filter_map(|(user, sealed)| passwords.credential(user, sealed)).collect();
+    let credentials = users.iter().filter_map(|(user, sealed)| passwords.credential(user, sealed));
+    let (hashed, plain) =
+        credentials.partition(|user| PasswordScheme::from_hash(&user.password).is_some());
+    policy.hashed_users = hashed;
+
     IngressRouteOptions {
-        basic_auth: (!users.is_empty()).then(credentials),
+        basic_auth: (!users.is_empty()).then_some(plain),
         strip_path: wanted.strip_path,
         redirect: wanted.redirect_to.as_ref().map(convert_redirect),
         request_headers: convert_headers(&wanted.headers.request, passwords),
@@ -85,6 +91,7 @@ pub(super) fn convert_options(
             RouteProtocol::Http => UpstreamProtocol::Http1,
             RouteProtocol::H2c => UpstreamProtocol::H2c,
         },
+        policy,
     }
 }
 
@@ -157,7 +164,11 @@ mod tests {
         wanted.deny = vec!["10.1.0.0/16".parse().unwrap()];
         wanted.compress = true;
         wanted.protocol = RouteProtocol::H2c;
-        let found = convert_options(&wanted, &mut RoutePasswords::new(Keyring::ephemeral()));
+        let found = convert_options(
+            &wanted,
+            RoutePolicy::default(),
+            &mut RoutePasswords::new(Keyring::ephemeral()),
+        );
         let edits = HeaderEdits {
             set: vec![(HeaderName::from_static("x-a"), HeaderValue::from_static("1"))],
             remove: vec![HeaderName::from_static("server")],
@@ -177,10 +188,12 @@ mod tests {
             deny: wanted.deny.clone(),
             compress: true,
             protocol: UpstreamProtocol::H2c,
+            policy: RoutePolicy::default(),
         };
         assert_eq!(found, expected);
         let mut passwords = RoutePasswords::new(Keyring::ephemeral());
-        let nothing = convert_options(&RouteSettings::default(), &mut passwords);
+        let nothing =
+            convert_options(&RouteSettings::default(), RoutePolicy::default(), &mut passwords);
         assert_eq!(nothing, IngressRouteOptions::default());
     }
 
@@ -193,13 +206,16 @@ mod tests {
         let both = vec![("ann", "ann1"), ("bob", "bob1")];
         for _ in 0..3 {
             passwords.start_config();
-            assert_eq!(users(&convert_options(&wanted, &mut passwords)), Some(both.clone()));
+            assert_eq!(
+                users(&convert_options(&wanted, RoutePolicy::default(), &mut passwords)),
+                Some(both.clone())
+            );
             assert!(!passwords.lacks_data_key());
         }
         assert_eq!(passwords.current.len(), 2);
         let mut without = RoutePasswords::new(node);
         without.start_config();
-        let found = convert_options(&wanted, &mut without);
+        let found = convert_options(&wanted, RoutePolicy::default(), &mut without);
         assert_eq!(users(&found), Some(Vec::new()), "a password is required, but none is known");
         assert!(without.lacks_data_key());
         cluster.rotate().unwrap();
@@ -207,10 +223,16 @@ mod tests {
         late.basic_auth = [("ann".to_owned(), cluster.seal(seal::ROUTE_PASSWORD, b"ann2"))].into();
         let member = Keyring::ephemeral();
         let mut early = RoutePasswords::new(member.clone());
-        assert_eq!(users(&convert_options(&late, &mut early)), Some(Vec::new()));
+        assert_eq!(
+            users(&convert_options(&late, RoutePolicy::default(), &mut early)),
+            Some(Vec::new())
+        );
         member.import(cluster.export().into_iter().filter(|key| key.id == 2)).unwrap();
         early.start_config();
-        assert_eq!(users(&convert_options(&late, &mut early)), Some(vec![("ann", "ann2")]));
+        assert_eq!(
+            users(&convert_options(&late, RoutePolicy::default(), &mut early)),
+            Some(vec![("ann", "ann2")])
+        );
         assert!(!early.lacks_data_key());
     }
 }

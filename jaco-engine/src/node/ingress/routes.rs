@@ -14,7 +14,10 @@ use jaco_state::{
     state::Published,
 };
 
-use super::route_options::{RoutePasswords, convert_options};
+use super::{
+    policies::PolicyBuilder,
+    route_options::{RoutePasswords, convert_options},
+};
 use crate::node::sockets::SocketKey;
 
 /// Returns the routes with the replicas that this node can reach. Replicas on other nodes need the mesh.
@@ -27,6 +30,7 @@ pub(crate) fn build_ingress_config(
     passwords: &mut RoutePasswords,
 ) -> IngressConfig {
     passwords.start_config();
+    let policies = PolicyBuilder::new(served, meshed);
     let routes = served.frontends.routes.iter().map(|route| Route {
         domain: route.spec.domain.clone(),
         path: route.spec.path.clone(),
@@ -41,7 +45,7 @@ pub(crate) fn build_ingress_config(
             route.spec.port,
             meshed,
         ),
-        options: convert_options(&route.spec.options, passwords),
+        options: convert_options(&route.spec.options, policies.build(route), passwords),
     });
     let mut routes: Vec<_> = routes.collect();
 

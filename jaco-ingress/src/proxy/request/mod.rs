@@ -89,18 +89,8 @@ pub(super) async fn handle_request(
                     context.https_port(&record.authority),
                     &record.request.uri,
                 )
-            } else if let Some(policy) = &route.policy {
-                // Boxed: otherwise every request would reserve memory that few requests need.
-                Box::pin(context.serve_with_policy(&route, policy, body, &mut record)).await
             } else {
-                let admitted = route.access.check(client.address, &record.request.headers);
-                match admitted.and_then(|()| context.plan(&route, body, &mut record)) {
-                    Ok(plan) => context
-                        .respond(&route, plan, &mut record)
-                        .await
-                        .unwrap_or_else(ProxyRefusal::response),
-                    Err(refusal) => refusal.response(),
-                }
+                context.serve(&route, body, &mut record).await
             };
             record.conclude(response.status());
             response.body_mut().attach_record(record);
@@ -255,7 +245,7 @@ impl RequestContext<'_> {
             protocol == UpstreamProtocol::H2c && headers::is_grpc(&record.request.headers);
         let pause = (!is_grpc).then_some(limits.body_time);
         let mut body = RequestBody::new(body, options.max_body, pause);
-        if route.policy.as_ref().is_some_and(|policy| policy.identity_headers.is_some()) {
+        if route.policy.identity_headers.is_some() {
             body.drop_trailers();
         }
         let outbound = Outbound {

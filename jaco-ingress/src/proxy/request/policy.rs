@@ -1,5 +1,10 @@
-//! Applies the policy of a route to a request: maintenance, hashed passwords, CORS, forward
-//! authentication and error pages.
+//! Takes a request through the guards of its route: addresses, rate limit, passwords, CORS,
+//! maintenance and forward authentication. A refusal gets the route's error page.
+//!
+//! Every request takes this path. The guards that wait are boxed, because every request would
+//! otherwise reserve memory that few requests need.
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
@@ -11,8 +16,8 @@ use super::{
     response::{ProxyRefusal, RequestRecord, ResponseBody},
 };
 use crate::{
-    proxy::live::{LivePolicy, LiveRoute},
-    route::RoutePolicy,
+    proxy::live::LiveRoute,
+    route::{AuthEndpoint, RoutePolicy},
 };
 
 const MAINTENANCE_PAGE: &str = include_str!("maintenance.html");
@@ -35,21 +40,37 @@ fn render_refusal(refusal: ProxyRefusal, rules: &RoutePolicy) -> Response<Respon
     response
 }
 
+/// The decision of the service that authenticates requests.
+enum AuthDecision {
+    Granted(Box<AuthGrant>),
+    /// The client gets this response, which may lead it to a login page.
+    Refused(Box<Response<ResponseBody>>),
+}
+
+/// The headers with which the authentication service has let a request pass.
+struct AuthGrant {
+    /// The headers that the application receives.
+    identity: HeaderMap,
+    /// The cookies that the client receives, for example a renewed session.
+    cookies: Vec<HeaderValue>,
+}
+
 impl RequestContext<'_> {
-    /// Returns the response to a request for a route with a policy.
-    pub(super) async fn serve_with_policy(
+    /// Returns the response to a request for a route.
+    pub(super) async fn serve(
         &self,
         route: &LiveRoute,
-        policy: &LivePolicy,
         body: Incoming,
         record: &mut RequestRecord,
     ) -> Response<ResponseBody> {
+        let policy = &*route.policy;
+
         // The request's headers are gone when the response arrives.
         let rules = policy.rules.cors.as_ref();
         let origin =
             rules.and_then(|rules| cors::find_allowed_origin(rules, &record.request.headers));
 
-        let mut response = match self.enforce(route, policy, body, record).await {
+        let mut response = match self.enforce(route, body, record).await {
             Ok(response) => response,
             Err(refusal) => render_refusal(refusal, &policy.rules),
         };
@@ -64,10 +85,10 @@ impl RequestContext<'_> {
     async fn enforce(
         &self,
         route: &LiveRoute,
-        policy: &LivePolicy,
         body: Incoming,
         record: &mut RequestRecord,
     ) -> Result<Response<ResponseBody>, ProxyRefusal> {
+        let policy = &*route.policy;
         let rules = &policy.rules;
         let request = &record.request;
 
@@ -89,8 +110,9 @@ impl RequestContext<'_> {
                 record.request.headers.remove(header::AUTHORIZATION);
             }
             // The route's own check knows only the users with plain passwords.
-            Err(ProxyRefusal::Unauthorized) => {
-                self.server.shared.hashes.check(&rules.hashed_users, &request.headers).await?
+            Err(ProxyRefusal::Unauthorized) if !rules.hashed_users.is_empty() => {
+                let hashes = &self.server.shared.hashes;
+                Box::pin(hashes.check(&rules.hashed_users, &request.headers)).await?;
             }
             checked => checked?,
         }
@@ -98,27 +120,16 @@ impl RequestContext<'_> {
             return Err(ProxyRefusal::Maintenance);
         }
 
-        let mut granted = HeaderMap::new();
-        let mut identity = HeaderMap::new();
+        let mut grant = None;
         if let Some(endpoint) = &rules.auth
             && let Some(auth_route) = &policy.auth
             && !is_preflight
             && !auth::is_exempt(endpoint, record.request.uri.path())
         {
-            let response = self.ask_auth(endpoint, auth_route, record).await?;
-            if response.status() == StatusCode::UNAUTHORIZED
-                && let Some(login_url) = &rules.login_url
-            {
-                return Ok(self.redirect_to_login(login_url, record, response));
+            match Box::pin(self.authenticate(rules, endpoint, auth_route, record)).await? {
+                AuthDecision::Granted(granted) => grant = Some(granted),
+                AuthDecision::Refused(response) => return Ok(*response),
             }
-            if !response.status().is_success() {
-                // The client gets the service's refusal, which may lead it to a login page.
-                return Ok(response);
-            }
-
-            granted = auth::into_headers(response);
-            let copied = granted.iter().filter(|(name, _)| endpoint.copy_headers.contains(name));
-            identity.extend(copied.map(|(name, value)| (name.clone(), value.clone())));
         }
 
         if let Some(copied) = &policy.identity_headers {
@@ -126,13 +137,42 @@ impl RequestContext<'_> {
         }
         let plan = self.plan(route, body, record)?;
         // Only now, because the client's `Connection` header could have removed them.
-        record.request.headers.extend(identity);
+        if let Some(grant) = &mut grant {
+            record.request.headers.extend(grant.identity.drain());
+        }
 
         let mut response = self.respond(route, plan, record).await?;
-        // The authentication service may have renewed the session.
-        for cookie in granted.get_all(header::SET_COOKIE) {
-            response.headers_mut().append(header::SET_COOKIE, cookie.clone());
+        if let Some(grant) = grant {
+            for cookie in grant.cookies {
+                response.headers_mut().append(header::SET_COOKIE, cookie);
+            }
         }
         Ok(response)
+    }
+
+    /// Asks the route's authentication service whether a request may pass.
+    async fn authenticate(
+        &self,
+        rules: &RoutePolicy,
+        endpoint: &AuthEndpoint,
+        auth_route: &Arc<LiveRoute>,
+        record: &RequestRecord,
+    ) -> Result<AuthDecision, ProxyRefusal> {
+        let response = self.ask_auth(endpoint, auth_route, record).await?;
+        if response.status() == StatusCode::UNAUTHORIZED
+            && let Some(login_url) = &rules.login_url
+        {
+            let redirect = self.redirect_to_login(login_url, record, response);
+            return Ok(AuthDecision::Refused(Box::new(redirect)));
+        }
+        if !response.status().is_success() {
+            return Ok(AuthDecision::Refused(Box::new(response)));
+        }
+
+        let headers = auth::into_headers(response);
+        let copied = headers.iter().filter(|(name, _)| endpoint.copy_headers.contains(name));
+        let identity = copied.map(|(name, value)| (name.clone(), value.clone())).collect();
+        let cookies = headers.get_all(header::SET_COOKIE).iter().cloned().collect();
+        Ok(AuthDecision::Granted(Box::new(AuthGrant { identity, cookies })))
     }
 }

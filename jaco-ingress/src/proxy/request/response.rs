@@ -192,9 +192,7 @@ impl RequestRecord {
 
         // A redirect or a refusal of the ingress itself says nothing about the service, unless the
         // reason is that it has no replica.
-        let is_maintenance = || {
-            self.route.policy.as_ref().is_some_and(|policy| policy.rules.is_closed_to(self.client))
-        };
+        let is_maintenance = || self.route.policy.rules.is_closed_to(self.client);
         let concerns_service =
             self.replica.is_some() || (status.is_server_error() && !is_maintenance());
         if concerns_service && let Some(outcome) = RequestOutcome::from_status(status) {

@@ -1,42 +1,36 @@
 //! Tests routes whose path is compared character by character.
 
-use jaco_ingress::route::{Route, RoutePolicies, RoutePolicy, Sticky};
+use jaco_ingress::route::{Route, Sticky};
 
 use super::{
     policies::status,
     support::{TestSite, config, echo, route},
 };
 
-/// Returns a route to a replica that responds with `name`, and the route's policy.
-async fn ordinary(name: &'static str, path: &str) -> (Route, RoutePolicy) {
-    (route("a.test", path, &[echo(name).await]), RoutePolicy::default())
+/// Returns a route to a replica that responds with `name`.
+async fn ordinary(name: &'static str, path: &str) -> Route {
+    route("a.test", path, &[echo(name).await])
 }
 
-async fn literal(name: &'static str, path: &str) -> (Route, RoutePolicy) {
-    let (route, mut policy) = ordinary(name, path.trim_end_matches('/')).await;
-    policy.literal_path = Some(path.to_owned());
-    (route, policy)
+async fn literal(name: &'static str, path: &str) -> Route {
+    let mut route = ordinary(name, path.trim_end_matches('/')).await;
+    route.options.policy.literal_path = Some(path.to_owned());
+    route
 }
 
-fn exact((route, mut policy): (Route, RoutePolicy)) -> (Route, RoutePolicy) {
-    policy.exact_path = true;
-    (route, policy)
+fn exact(mut route: Route) -> Route {
+    route.options.policy.exact_path = true;
+    route
 }
 
-fn stripping((mut route, policy): (Route, RoutePolicy)) -> (Route, RoutePolicy) {
+fn stripping(mut route: Route) -> Route {
     route.options.strip_path = true;
-    (route, policy)
+    route
 }
 
-async fn serve(all: Vec<(Route, RoutePolicy)>) -> TestSite {
-    let mut routes = Vec::new();
-    let mut policies = RoutePolicies::new();
-    for (route, policy) in all {
-        policies.insert((route.domain.clone(), route.path.clone()), policy);
-        routes.push(route);
-    }
+async fn serve(routes: Vec<Route>) -> TestSite {
     let site = TestSite::new(config([])).await;
-    assert_eq!(site.ingress.set_with_policies(config(routes), policies), []);
+    assert_eq!(site.ingress.set(config(routes)), []);
     site
 }
 
@@ -91,12 +85,12 @@ async fn a_final_dot_segment_cannot_choose_between_routes() {
 
 #[tokio::test]
 async fn stripping_removes_the_text_and_lets_no_path_escape() {
-    let (mut guarded, policy) = stripping(ordinary("guarded", "/app/admin").await);
+    let mut guarded = stripping(ordinary("guarded", "/app/admin").await);
     guarded.options.basic_auth = Some(Vec::new());
     let site = serve(vec![
         stripping(literal("app", "/app").await),
         stripping(literal("api", "/api/").await),
-        (guarded, policy),
+        guarded,
     ])
     .await;
 
@@ -129,9 +123,9 @@ async fn stripping_removes_the_text_and_lets_no_path_escape() {
 #[tokio::test]
 async fn the_sticky_cookie_covers_all_paths_of_the_route() {
     for (path, cookie_path) in [("/admin", "/"), ("/a/b", "/a"), ("/api/", "/api")] {
-        let (mut route, policy) = literal("app", path).await;
+        let mut route = literal("app", path).await;
         route.options.sticky = Some(Sticky::Cookie);
-        let answer = serve(vec![(route, policy)]).await.get("a.test", path, "").await;
+        let answer = serve(vec![route]).await.get("a.test", path, "").await;
         assert!(answer.contains(&format!("; Path={cookie_path};")), "{path}: {answer}");
     }
 }

@@ -18,12 +18,13 @@ use super::{
 const SESSION: &str = "Cookie: session=ann\r\n";
 
 /// Serves routes, the first of which has a policy.
-pub(super) async fn serve(routes: Vec<Route>, change: impl FnOnce(&mut RoutePolicy)) -> TestSite {
+pub(super) async fn serve(
+    mut routes: Vec<Route>,
+    change: impl FnOnce(&mut RoutePolicy),
+) -> TestSite {
     let site = TestSite::start(config([]), Limits::default(), Transport::Plain).await;
-    let mut policy = RoutePolicy::default();
-    change(&mut policy);
-    let key = (routes[0].domain.clone(), routes[0].path.clone());
-    assert_eq!(site.ingress.set_with_policies(config(routes), [(key, policy)].into()), []);
+    change(&mut routes[0].options.policy);
+    assert_eq!(site.ingress.set(config(routes)), []);
     site
 }
 
@@ -361,4 +362,22 @@ async fn only_a_401_of_the_authentication_service_leads_to_the_login_page() {
     assert!(site.get("a.test", "/", "X-Verdict: 202\r\n").await.contains("by app"));
     // The login page has no route of its own here, so a redirect would never end.
     assert_eq!(status(&site.get("a.test", "/oauth2/start?rd=x", "").await), "401");
+}
+
+#[tokio::test]
+async fn a_map_of_policies_adds_guards_and_removes_none() {
+    let replicas = [echo("web").await];
+    let mut closed = RoutePolicy::default();
+    closed.maintenance = Some(Vec::new());
+    let mut routes = ["a.test", "b.test", "c.test"].map(|domain| route(domain, "/", &replicas));
+    routes[1].options.policy = closed.clone();
+    let policies = ["a.test", "unknown.test"]
+        .map(|domain| ((domain.to_owned(), "/".to_owned()), closed.clone()));
+
+    let site = TestSite::new(config([])).await;
+    assert_eq!(site.ingress.set_with_policies(config(routes), policies.into()), []);
+
+    for (domain, expected) in [("a.test", "503"), ("b.test", "503"), ("c.test", "200")] {
+        assert_eq!(status(&site.get(domain, "/", "").await), expected, "{domain}");
+    }
 }

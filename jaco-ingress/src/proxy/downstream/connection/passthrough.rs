@@ -33,7 +33,7 @@ impl HttpServer {
         let stop = self.tunnels.stop.clone();
         self.tunnels.tasks.spawn(async move {
             let address = peer.address.ip().to_canonical();
-            let policy = route.policy.as_ref()?;
+            let policy = &route.policy;
             if policy.rules.is_closed_to(address) {
                 return None;
             }
