@@ -10,8 +10,8 @@ use jaco_model::{
     convert::InvalidMessage,
     error::ErrorCode,
     model::{
-        Actor, DeploymentName, DeploymentStatus, Difference, Hazard, ManifestDocument, ServiceName,
-        Timestamp,
+        Actor, DeploymentDefinition, DeploymentName, DeploymentStatus, Difference, Hazard,
+        ServiceName, Timestamp,
     },
     pb,
 };
@@ -137,7 +137,7 @@ pub struct Fetched {
     /// The revision of `document`.
     pub revision: u64,
     /// The resolved manifest. Secret values are masked unless the caller asked for them.
-    pub document: ManifestDocument,
+    pub document: DeploymentDefinition,
 }
 
 /// A revision that the cluster has kept.

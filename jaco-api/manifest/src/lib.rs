@@ -1,6 +1,6 @@
 //! Reads, checks and resolves manifests: `jaco.yaml` and compose files.
 //!
-//! In: the files as text. Out: a [`ManifestDocument`], or all problems of all files.
+//! In: the files as text. Out: a [`DeploymentDefinition`], or all problems of all files.
 //! The client calls [`resolve_with`], which replaces variables, inserts other files and returns the files to
 //! send. The daemon calls [`check`] on these and gets the same document. Nothing here reads a file, a clock or the
 //! process environment: the caller passes [`Files`] and the variables of its shell.
@@ -14,7 +14,7 @@
 
 #[doc(hidden)]
 pub mod builds;
-mod compat;
+mod checked;
 mod compose;
 mod copies;
 mod cron;
@@ -43,8 +43,6 @@ mod schema;
 mod suggest;
 mod text;
 mod traefik;
-#[doc(hidden)]
-pub mod typed;
 mod unused;
 mod updates;
 mod values;
@@ -53,8 +51,10 @@ mod yaml;
 
 use std::{collections::BTreeSet, fmt};
 
-pub use compat::*;
-
+pub use checked::{
+    Checked, check, check_with_storage, explain_yaml, read_storage, translates_labels,
+};
+pub use diff::{diff, mask, mask_for_viewers, mask_passwords};
 pub use explain::{Explanation, UnknownField, explain};
 pub use fields::{Supported, Treatment};
 pub use find::{COMPOSE_FILE_NAMES, ComposeFiles, find_compose_files, find_compose_files_with};
@@ -73,13 +73,13 @@ pub use normalize::{normalize, read_variable};
 pub use options::ResolveOptions;
 #[doc(hidden)]
 pub use options::read_env_texts;
-pub use preview::PreviewRequest;
-pub use privilege::{HostRight, name_rights, privileges};
+pub use preview::{PreviewRequest, list_preview_variables};
+pub use privilege::{HostRight, host_rights, name_rights, privileges};
 pub use render::render;
 use report::ProblemList;
 pub use schema::{schema, shaped};
 pub use text::{TextProblem, decode_text};
-use typed::CheckedManifest;
+pub use traefik::{check_traefik_config, mask_traefik_config};
 pub use volumes::{
     BoundMount, BoundSource, BoundVolume, DeclaredVolume, PathMount, PathProposal, StorageBindings,
     StorageRequest, delivery_reference,
@@ -87,7 +87,7 @@ pub use volumes::{
 
 use jaco_model::{
     error::ErrorCode,
-    model::{BindAllowlist, Digest, FileId, ManifestDocument, NodeName},
+    model::{BindAllowlist, DeploymentDefinition, Digest, FileId, NodeName},
 };
 
 /// A file as text.
@@ -215,20 +215,11 @@ impl Files for () {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Resolved {
     /// The resulting document.
-    pub document: ManifestDocument,
+    pub document: DeploymentDefinition,
     /// The `jaco.yaml` to send, without variables.
     pub jaco: String,
     /// The compose file to send, with other files inserted and without variables and aliases.
     pub compose: String,
-    /// Things that are accepted but probably not intended.
-    pub warnings: Vec<Diagnostic>,
-}
-
-/// A valid manifest.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Checked {
-    /// The resulting document.
-    pub document: ManifestDocument,
     /// Things that are accepted but probably not intended.
     pub warnings: Vec<Diagnostic>,
 }
@@ -244,12 +235,6 @@ impl fmt::Debug for Resolved {
         write!(f, "Resolved({}, {} warnings)", self.document.deployment, self.warnings.len())
     }
 }
-impl fmt::Debug for Checked {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Checked({}, {} warnings)", self.document.deployment, self.warnings.len())
-    }
-}
-
 /// Resolves a manifest on the client, without variables of the shell and for a cluster with an empty
 /// `bind_allowlist`.
 ///
@@ -333,7 +318,7 @@ fn resolve_once(
         folded = Some(text);
     })?;
     Ok(Resolved {
-        document: checked.document.into(),
+        document: checked.document,
         jaco: resolved_jaco.unwrap_or_else(|| jaco.text.clone()),
         compose: folded.unwrap_or_default(),
         warnings: checked.warnings,
@@ -345,7 +330,7 @@ fn check_resolved(
     compose: &Source,
     storage: Option<&StorageBindings>,
     traefik_config: Option<&str>,
-) -> Result<(CheckedManifest, compose::ComposeDraft), Vec<Diagnostic>> {
+) -> Result<(Checked, compose::ComposeDraft), Vec<Diagnostic>> {
     let how = ReadOptions {
         tags: yaml::Tags::Plain,
         rights_beyond: None,
@@ -491,7 +476,7 @@ fn run(
         &mut ProblemList<'_>,
         &mut ProblemList<'_>,
     ),
-) -> Result<(CheckedManifest, compose::ComposeDraft), Vec<Diagnostic>> {
+) -> Result<(Checked, compose::ComposeDraft), Vec<Diagnostic>> {
     let jaco_text = without_bom(&jaco.text);
     let compose_text = without_bom(&compose.text);
     let mut jaco_report = ProblemList::new(&jaco.name, jaco_text);
@@ -532,10 +517,7 @@ fn run(
     match document.zip(compose_draft) {
         Some((document, draft)) if found.iter().all(|d| d.severity == Severity::Warning) => {
             let has_label_routes = draft.has_label_routes;
-            Ok((
-                CheckedManifest { document, warnings: found, written_routes, has_label_routes },
-                draft,
-            ))
+            Ok((Checked { document, warnings: found, written_routes, has_label_routes }, draft))
         }
         _ => Err(found),
     }

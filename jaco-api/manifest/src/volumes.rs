@@ -79,7 +79,7 @@ pub enum PathProposal {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StorageBindings {
-    /// True if schedules [describe their storage](jaco_model::model::ServiceSchedule::describes_storage).
+    /// True if schedules [describe their storage](jaco_model::model::ServiceDefinition::describes_storage).
     pub describe: bool,
     /// Declared volumes, and the volumes that replace directories, by key.
     pub volumes: BTreeMap<VolumeName, BoundVolume>,

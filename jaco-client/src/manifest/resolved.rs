@@ -3,11 +3,11 @@
 use std::{borrow::Cow, collections::BTreeSet, fmt, future::pending, panic::resume_unwind};
 
 use bytes::Bytes;
-use jaco_manifest::{Diagnostic, Source, typed};
+use jaco_manifest::{Diagnostic, Source};
 use jaco_model::{
     error::ErrorCode,
     model::{
-        DeploymentName, Digest, Hazard, MountSource, NodeName, PreviewSpec, RouteSpec,
+        DeploymentName, Digest, Hazard, MountSource, NodeName, PreviewSpec, RouteDefinition,
         VolumeDetails, VolumeKind, VolumeName, path_below, volume_location,
     },
     pb,
@@ -177,7 +177,7 @@ fn remove_known(
     // A warning may count or name other places, which differ in the documents that were sent.
     let jaco = Source { name: request.jaco_name.clone(), text: request.jaco.clone() };
     let compose = Source { name: request.compose_name.clone(), text: request.compose.clone() };
-    if let Ok((checked, _)) = typed::read_storage(&jaco, &compose, traefik_config) {
+    if let Ok((checked, _)) = jaco_manifest::read_storage(&jaco, &compose, traefik_config) {
         problems.retain(|problem| !is_in(&checked.warnings, problem));
     }
 }
@@ -307,7 +307,7 @@ impl Client {
         let resolved = resolution.result?;
         Ok(ResolvedManifest {
             deployment: resolved.document.deployment,
-            urls: resolved.document.routes.iter().map(RouteSpec::url).collect(),
+            urls: resolved.document.routes.iter().map(RouteDefinition::url).collect(),
             has_services: !resolved.document.services.is_empty(),
             is_jaco_rewritten: resolved.jaco != manifest.jaco.text,
             traefik_config: manifest.options.traefik_config.clone(),

@@ -2,7 +2,7 @@
 
 use std::{fmt, path::Path};
 
-use jaco_manifest::{Diagnostic, Source, typed};
+use jaco_manifest::{Diagnostic, Source};
 use jaco_model::{convert::parse, model::DeploymentName, pb};
 use serde::Serialize;
 
@@ -86,7 +86,7 @@ impl TraefikConfig {
             return Ok(Self::default());
         }
 
-        if let Err(mut problems) = typed::check_traefik_config(&text) {
+        if let Err(mut problems) = jaco_manifest::check_traefik_config(&text) {
             for problem in &mut problems {
                 locate(problem, &offsets);
             }
@@ -111,7 +111,7 @@ fn locate(problem: &mut Diagnostic, offsets: &[FileOffset<'_>]) {
     // A problem with an option, as opposed to the syntax, points at the start of the text.
     if problem.line <= 1 && problem.column <= 1 {
         let has_problem = |file: &&FileOffset<'_>| {
-            let own = typed::check_traefik_config(&file.source.text);
+            let own = jaco_manifest::check_traefik_config(&file.source.text);
             own.is_err_and(|own| own.iter().any(|own| own.message == problem.message))
         };
         let name = offsets.iter().find(has_problem).map_or(SETTING, |file| &file.source.name);
@@ -140,7 +140,7 @@ impl Manifest {
     /// Returns whether its routes are translated from Traefik labels.
     #[must_use]
     pub fn translates_labels(&self) -> bool {
-        typed::translates_labels(&self.jaco)
+        jaco_manifest::translates_labels(&self.jaco)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Membership of the fake cluster.
 
-use jaco_manifest::typed::mask_traefik_config;
+use jaco_manifest::mask_traefik_config;
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model,

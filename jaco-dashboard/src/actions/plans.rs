@@ -3,7 +3,7 @@
 use jaco_client::{
     ApiError, Error, ErrorCode, Hazard, PromoteOptions,
     model::{
-        DeploymentName, Mode, OperatorAction, ServiceName, ServiceSchedule, UpdateOrder, units,
+        DeploymentName, Mode, OperatorAction, ServiceDefinition, ServiceName, UpdateOrder, units,
     },
 };
 use maud::{Markup, html};
@@ -131,7 +131,7 @@ struct SelectedServices {
     /// `None` if all services are selected.
     service: Option<ServiceName>,
     revision: u64,
-    services: Vec<(ServiceName, ServiceSchedule)>,
+    services: Vec<(ServiceName, ServiceDefinition)>,
 }
 
 impl SelectedServices {
@@ -290,7 +290,7 @@ impl SelectedServices {
     }
 }
 
-fn describe_restart(schedule: &ServiceSchedule) -> &'static str {
+fn describe_restart(schedule: &ServiceDefinition) -> &'static str {
     if schedule.cron.is_some() {
         "keeps its schedule"
     } else if schedule.mode == Mode::Job {

@@ -2,7 +2,10 @@
 
 use std::fmt::Display;
 
-use jaco_client::{Error, model::DeploymentName};
+use jaco_client::{
+    Error,
+    model::{DeploymentName, ServiceStorage},
+};
 use maud::{Markup, html};
 use serde_saphyr::to_string;
 
@@ -20,7 +23,8 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     for (schedule, container) in services.values_mut() {
         // These are JACO's own records, which no file has.
         container.references.clear();
-        schedule.service_labels.retain(|key, _| !key.starts_with("jaco.io/storage."));
+        schedule.storage = ServiceStorage::default();
+        schedule.sealed_dumps = None;
     }
 
     let revision = fetched.revision;

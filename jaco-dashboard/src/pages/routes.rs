@@ -4,7 +4,7 @@ use jaco_client::{
     Error, StatusQuery,
     model::{
         CertificateSummary, DeploymentName, DeploymentState, DeploymentStatus, Hidden, PortSummary,
-        ProblemSubject, RouteDefinition, RouteSpec, ServiceName,
+        ProblemSubject, RouteDefinition, ServiceName,
     },
 };
 use maud::{Markup, html};
@@ -31,7 +31,7 @@ impl RouteState {
     pub(super) fn assess(
         visit: &Visit,
         deployment: &DeploymentStatus,
-        route: &RouteSpec<Hidden>,
+        route: &RouteDefinition<Hidden>,
     ) -> Self {
         let service = deployment.services.iter().find(|service| service.name == route.service);
         let has_problem = |subject| visit.find_problem(&subject).is_some();
@@ -103,7 +103,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
 }
 
 /// Shows the address of a route, as a link unless it has a wildcard.
-pub(super) fn route_link(route: &RouteSpec<Hidden>) -> Markup {
+pub(super) fn route_link(route: &RouteDefinition<Hidden>) -> Markup {
     let address = format!("{}{}", route.domain, route.path.trim_end_matches('/'));
     if route.domain.contains('*') {
         return plain(address);
@@ -120,7 +120,7 @@ fn render_target(deployment: &DeploymentName, service: &ServiceName, port: u16) 
 fn list_route(
     visit: &Visit,
     deployment: &DeploymentStatus,
-    route: &RouteSpec<Hidden>,
+    route: &RouteDefinition<Hidden>,
 ) -> [Markup; 5] {
     let service = deployment.services.iter().find(|service| service.name == route.service);
     let healthy = service.map_or(0, |service| service.running);
@@ -130,10 +130,7 @@ fn list_route(
         Some(redirect) => plain(&redirect.url),
         None => render_target(&deployment.name, &route.service, route.port),
     };
-    let guards = match RouteDefinition::try_from(route.clone()) {
-        Ok(route) => route.describe_guards(),
-        Err(error) => error.to_string(),
-    };
+    let guards = route.describe_guards();
 
     [route_link(route), tone.badge(label), target, plain(healthy), plain(guards)]
 }

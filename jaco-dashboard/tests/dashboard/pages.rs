@@ -2,7 +2,7 @@
 
 use jaco_client::{
     Manifest,
-    model::{RouteOptions, RouteSpec, TlsMode},
+    model::{RouteDefinition, TlsMode},
 };
 
 use super::*;
@@ -16,13 +16,8 @@ async fn open_shop() -> (FakeCluster, Browser) {
     let manifest =
         Manifest::from_text("deployment: shop", "services: {web: {image: 'acme/web:7'}}");
     fake.client().deploy(&manifest).await.unwrap();
-    let routes = ROUTES.map(|(domain, path)| RouteSpec {
-        domain: domain.into(),
-        path: path.into(),
-        service: "web".parse().unwrap(),
-        port: 80,
-        tls: TlsMode::Off,
-        options: RouteOptions::default(),
+    let routes = ROUTES.map(|(domain, path)| {
+        RouteDefinition::new(domain, path, "web".parse().unwrap(), 80).with_tls(TlsMode::Off)
     });
     fake.edit(|tables| tables.deployments.values_mut().next().unwrap().routes = routes.into());
 

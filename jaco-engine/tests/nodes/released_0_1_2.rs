@@ -200,8 +200,7 @@ async fn assert_state_is_whole(node: &Node) {
     assert_route_password(node);
 
     let (db, _) = &document.services[&"db".parse::<ServiceName>().unwrap()];
-    let policies: BTreeMap<_, _> = db.copy_policies().collect();
-    let backup = policies["jaco_shop_data"].backup.as_ref().unwrap();
+    let backup = db.copy_policies["jaco_shop_data"].backup.as_ref().unwrap();
     assert_eq!(backup.schedule.as_deref(), Some("0 3 1 1 *"));
     assert_eq!(backup.keep.unwrap().last, 5);
 

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use jaco_client::{Applied, Apply, ErrorSubcode, Goal, Notice};
-use jaco_model::model::{Digest, RouteDefinition};
+use jaco_model::model::Digest;
 use jaco_runtime::{RuntimeError, testing::Op};
 
 use super::{
@@ -35,7 +35,7 @@ fn dry_run(apply: Apply) -> Apply {
 
 async fn stored_port(client: &Client) -> u16 {
     let mut routes = client.deployment(&shop(), None, false).await.unwrap().document.routes;
-    let route = RouteDefinition::try_from(routes.remove(0)).unwrap();
+    let route = routes.remove(0);
     assert!(!route.options.port_from_image, "older nodes must understand the revision");
     route.port
 }

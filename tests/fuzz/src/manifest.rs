@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use jaco_manifest::{
-    Checked, Diagnostic, FileProblem, Files, ManifestFile, Severity, Source, render, typed,
+    Checked, Diagnostic, FileProblem, Files, ManifestFile, Severity, Source, render,
 };
-use jaco_model::model::{ContainerSpec, ManifestDocument, NodeName, RouteDefinition};
+use jaco_model::model::{ContainerSpec, DeploymentDefinition, NodeName, RouteDefinition};
 
 /// Separates the parts of an input.
 const PART_SEPARATOR: &str = "%%%%\n";
@@ -98,16 +98,16 @@ pub(crate) fn jaco_yaml(data: &[u8]) {
 pub(crate) fn traefik(data: &[u8]) {
     let Some(text) = super::text(data) else { return };
     let (setting, compose) = text.split_once(PART_SEPARATOR).unwrap_or(("", text));
-    if typed::check_traefik_config(setting).is_err() {
+    if jaco_manifest::check_traefik_config(setting).is_err() {
         return;
     }
-    let masked = typed::mask_traefik_config(setting);
-    assert_eq!(typed::check_traefik_config(&masked), Ok(()), "{masked}");
+    let masked = jaco_manifest::mask_traefik_config(setting);
+    assert_eq!(jaco_manifest::check_traefik_config(&masked), Ok(()), "{masked}");
 
     let jaco = source("jaco.yaml", "deployment: shop\nroutes_from_labels: traefik\n");
     let compose = source("compose.yaml", compose);
     let list_urls = |setting: &str| -> Result<Vec<String>, Vec<Diagnostic>> {
-        let (checked, _) = typed::read_storage(&jaco, &compose, Some(setting))?;
+        let (checked, _) = jaco_manifest::read_storage(&jaco, &compose, Some(setting))?;
         problems(&checked.warnings, &[&jaco, &compose], true);
         Ok(checked.document.routes.iter().map(RouteDefinition::url).collect())
     };
@@ -118,9 +118,9 @@ pub(crate) fn traefik(data: &[u8]) {
 }
 
 /// Checks that a document does not change when it is written in each format and read again.
-fn check_round_trip(document: &ManifestDocument) {
+fn check_round_trip(document: &DeploymentDefinition) {
     let text = serde_json::to_string(document).unwrap();
-    assert_eq!(&serde_json::from_str::<ManifestDocument>(&text).unwrap(), document, "{text}");
+    assert_eq!(&serde_json::from_str::<DeploymentDefinition>(&text).unwrap(), document, "{text}");
     for (_, container) in document.services.values() {
         let again = ContainerSpec::from_canonical(&container.to_canonical()).unwrap();
         assert_eq!(&again, container);

@@ -19,7 +19,7 @@ const READERS: [fn(&[u8]); 24] = [
     back_and_forth::<pb::Node, model::Node>,
     back_and_forth::<pb::MemberStatus, model::MemberStatus>,
     back_and_forth::<pb::ClusterStatusResponse, model::ClusterStatus>,
-    back_and_forth::<pb::Route, model::RouteSpec<model::Hidden>>,
+    back_and_forth::<pb::Route, model::RouteDefinition<model::Hidden>>,
     back_and_forth::<pb::ServiceStatus, model::ServiceStatus>,
     back_and_forth::<pb::RolloutStatus, model::RolloutStatus>,
     back_and_forth::<pb::DeploymentStatus, model::DeploymentStatus>,

@@ -31,7 +31,7 @@ fn seed(target: &str, name: &str, data: &[u8]) {
 fn scenario() -> Scenario {
     let mut scenario = Scenario::new().with_nodes(3);
     let stack = Stack::new("shop").service("web", "web:1", 2).stateful("db", "db:1");
-    let mut options = model::RouteSettings::default();
+    let mut options = model::RouteOptions::default();
     options.strip_path = true;
     options.basic_auth = [("ann".to_owned(), sealed(b"password"))].into();
     scenario.deploy(stack.route("shop.example", "/", "web").options(options));
@@ -107,32 +107,22 @@ fn messages_of_the_api() {
     };
     let mut refused = jaco_model::error::ApiError::new(ErrorCode::UnknownService, "1 problem");
     refused.diagnostics.push(diagnostic.clone());
-    let route = model::RouteSpec {
-        domain: "shop.example".into(),
-        path: "/api".into(),
-        service: "web".parse().unwrap(),
-        port: 8080,
-        tls: model::TlsMode::Imported("own".into()),
-        options: model::RouteOptions {
-            strip_path: true,
-            redirect_to: Some(model::RedirectSpec {
-                url: "https://b.example".into(),
-                permanent: true,
-                keep_path: true,
-            }),
-            timeout: Some(model::Span::secs(30)),
-            sticky: Some(model::Stickiness::Ip),
-            basic_auth: [("ann".into(), model::Hidden)].into(),
-            rate_limit: Some(model::RequestRate {
-                requests: 10,
-                per: model::Span::secs(1),
-                burst: 20,
-            }),
-            allow: vec!["10.0.0.0/8".parse().unwrap()],
-            protocol: model::RouteProtocol::H2c,
-            ..model::RouteOptions::default()
-        },
-    };
+    let mut route =
+        model::RouteDefinition::new("shop.example", "/api", "web".parse().unwrap(), 8080);
+    route.tls = model::TlsMode::Imported("own".into());
+    route.options.strip_path = true;
+    route.options.redirect_to = Some(model::RedirectSpec {
+        url: "https://b.example".into(),
+        permanent: true,
+        keep_path: true,
+    });
+    route.options.timeout = Some(model::Span::secs(30));
+    route.options.sticky = Some(model::Stickiness::Ip);
+    route.options.basic_auth = [("ann".into(), model::Hidden)].into();
+    route.options.rate_limit =
+        Some(model::RequestRate { requests: 10, per: model::Span::secs(1), burst: 20 });
+    route.options.allow = vec!["10.0.0.0/8".parse().unwrap()];
+    route.options.protocol = model::RouteProtocol::H2c;
     let apply = pb::ApplyRequest {
         jaco: "deployment: shop\n".into(),
         compose: "services: {web: {image: a}}\n".into(),

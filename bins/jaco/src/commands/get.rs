@@ -2,7 +2,10 @@
 
 use clap::{Args, Subcommand};
 use jaco_client::{Client, StatusQuery};
-use jaco_model::model::{DeploymentName, ReplicaId, ReplicaStatus, ServiceName};
+use jaco_model::model::{
+    AnonymousPolicies, DeploymentName, ReplicaId, ReplicaStatus, ServiceDefinition, ServiceName,
+    UpdateRules,
+};
 
 use super::history;
 use crate::{
@@ -111,7 +114,11 @@ async fn deployments(client: &Client, out: &mut Output) -> Result<(), Error> {
 }
 
 async fn deployment(args: &DeploymentArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
-    let got = client.deployment(&args.name, args.revision, args.show_secrets).await?;
+    let mut got = client.deployment(&args.name, args.revision, args.show_secrets).await?;
+    for (schedule, _) in got.document.services.values_mut() {
+        omit_cluster_rules(schedule);
+    }
+
     out.result(&got, |out| {
         let table = replicas::deployment_table([&got.status], out.now()).render(out);
         out.text(&table)?;
@@ -122,6 +129,14 @@ async fn deployment(args: &DeploymentArgs, client: &Client, out: &mut Output) ->
         out.line(&format!("# specification of revision {}", got.revision))?;
         out.yaml(&got.document)
     })
+}
+
+/// Removes the fields that are not part of the output, which scripts compare with earlier output.
+fn omit_cluster_rules(schedule: &mut ServiceDefinition) {
+    schedule.sealed_dumps = None;
+    schedule.anonymous_policies = AnonymousPolicies::default();
+    schedule.ignores_requests = false;
+    schedule.updates = UpdateRules::default();
 }
 
 /// Prints the replicas of these services, or of all services if there are none.

@@ -6,7 +6,7 @@ use clap::{Args, ValueHint};
 use jaco_client::{Manifest, TraefikConfig};
 use jaco_manifest::{Explanation, ManifestFile, Resolved, explain};
 use jaco_model::model::{
-    BindAllowlist, ManifestDocument, MountSource, NetworkSpec, Password, RouteDefinition,
+    BindAllowlist, DeploymentDefinition, MountSource, NetworkSpec, Password, RouteDefinition,
 };
 
 use crate::{
@@ -112,7 +112,7 @@ fn warn_about_apply(manifest: &Manifest, resolved: &Resolved, out: &Output) {
 }
 
 /// Lists what a first apply from outside the cluster creates, where that differs from Compose.
-fn describe_plan(document: &ManifestDocument) -> Vec<String> {
+fn describe_plan(document: &DeploymentDefinition) -> Vec<String> {
     let mut lines = vec!["A first apply from a machine that is not a node uses:".to_owned()];
     lines.extend(document.networks.keys().map(|key| {
         format!("  network {key}: {}", NetworkSpec::engine_name(&document.deployment, key))
@@ -134,13 +134,13 @@ fn describe_plan(document: &ManifestDocument) -> Vec<String> {
         }));
         lines.extend(
             schedule
-                .bound_ports()
+                .bound_ports
                 .iter()
                 .map(|port| format!("  port {port}: {name}:{}", port.target)),
         );
     }
     for route in &document.routes {
-        lines.push(describe_route(&RouteDefinition::from_spec_or_deny(route.clone())));
+        lines.push(describe_route(route));
     }
     lines
 }

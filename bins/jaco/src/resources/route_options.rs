@@ -1,11 +1,11 @@
 //! Formats the options of a route for one column of a table.
 
-use jaco_model::model::{Hidden, NO_ROUTE_TIMEOUT, RouteProtocol, RouteSettings, Stickiness};
+use jaco_model::model::{Hidden, NO_ROUTE_TIMEOUT, RouteOptions, RouteProtocol, Stickiness};
 
 /// Formats the options by their keys in the manifest. Returns an empty text without options. Of
 /// `basic_auth`, shows only the user names.
 #[must_use]
-pub(crate) fn format_options(options: &RouteSettings<Hidden>) -> String {
+pub(crate) fn format_options(options: &RouteOptions<Hidden>) -> String {
     let mut parts = Vec::new();
 
     let mut add = |given: bool, text: &dyn Fn() -> String| {
@@ -73,7 +73,7 @@ pub(crate) fn format_options(options: &RouteSettings<Hidden>) -> String {
 }
 
 /// Describes the options that routes from Traefik's labels often have.
-fn list_proxy_options(options: &RouteSettings<Hidden>) -> Vec<String> {
+fn list_proxy_options(options: &RouteOptions<Hidden>) -> Vec<String> {
     let mut parts = Vec::new();
     if options.upstream_tls {
         parts.push("protocol https".to_owned());
@@ -122,9 +122,9 @@ mod tests {
 
     #[test]
     fn options_are_told_by_their_keys() {
-        assert_eq!(format_options(&RouteSettings::default()), "");
+        assert_eq!(format_options(&RouteOptions::default()), "");
         let users = ["ann", "bob", "cy", "dee"];
-        let mut options = RouteSettings::default();
+        let mut options = RouteOptions::default();
         options.strip_path = true;
         options.redirect_to = Some(RedirectSpec {
             url: "https://b.example".to_owned(),
@@ -145,7 +145,7 @@ mod tests {
         );
         assert_eq!((bytes(1500), bytes(3 << 30)), ("1500".to_owned(), "3g".to_owned()));
 
-        let mut options = RouteSettings::default();
+        let mut options = RouteOptions::default();
         options.upstream_tls = true;
         options.literal_path = Some("/api/".to_owned());
         options.cors = Some(CorsPolicy::new(vec!["*".to_owned()]));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use jaco_client::{Client, StatusQuery, StatusView};
 use jaco_model::model::{
     CertificatePhase, DeploymentName, Hidden, NodeRoutes, RouteDefinition, RouteDetail, RouteMatch,
-    RouteSpec, ServedDomain, TlsMode,
+    ServedDomain, TlsMode,
 };
 use serde::Serialize;
 
@@ -27,7 +27,7 @@ pub(crate) struct RouteRow<'a> {
     pub deployment: &'a DeploymentName,
     /// The route.
     #[serde(flatten)]
-    pub route: &'a RouteSpec<Hidden>,
+    pub route: &'a RouteDefinition<Hidden>,
     /// The number of running replicas of its service.
     pub healthy: u32,
     /// The number of replicas that its service must have.
@@ -75,7 +75,7 @@ pub(crate) fn table(rows: &[RouteRow<'_>]) -> Table {
             tls(route).into(),
             Field::counted(format!("{}/{}", row.healthy, row.backends)),
             Field::state(row.certificate.map_or_else(|| "-".to_owned(), |phase| upper(&phase))),
-            describe_options(route).into(),
+            route_options::format_options(&route.options).into(),
         ]);
     }
     table
@@ -86,18 +86,11 @@ fn format_domain(domain: &str) -> &str {
     if domain.is_empty() { "*" } else { domain }
 }
 
-fn describe_options(route: &RouteSpec<Hidden>) -> String {
-    match RouteDefinition::try_from(route.clone()) {
-        Ok(route) => route_options::format_options(&route.options),
-        Err(error) => error.to_string(),
-    }
-}
-
-fn leads_to(deployment: &DeploymentName, route: &RouteSpec<Hidden>) -> String {
+fn leads_to(deployment: &DeploymentName, route: &RouteDefinition<Hidden>) -> String {
     format!("{deployment}/{}:{}", route.service, route.port)
 }
 
-fn tls(route: &RouteSpec<Hidden>) -> String {
+fn tls(route: &RouteDefinition<Hidden>) -> String {
     match &route.tls {
         TlsMode::Off if route.has_https() => "PASSTHROUGH".to_owned(),
         TlsMode::Auto => "AUTO".to_owned(),
@@ -189,7 +182,7 @@ fn stored_table(detail: &RouteDetail) -> Table {
             stored.route.path.as_str().into(),
             leads_to(&stored.deployment, &stored.route).into(),
             tls(&stored.route).into(),
-            describe_options(&stored.route).into(),
+            route_options::format_options(&stored.route.options).into(),
         ]);
     }
     table

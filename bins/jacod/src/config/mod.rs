@@ -17,7 +17,7 @@ use std::{
 };
 
 use ipnet::IpNet;
-use jaco_manifest::{Source, TextProblem, decode_text, typed::explain_yaml};
+use jaco_manifest::{Source, TextProblem, decode_text, explain_yaml};
 use jaco_model::model::{AddressPools, Domain, InvalidAddresses, NodeName};
 use serde::Deserialize;
 use serde_saphyr::{Location, Spanned};

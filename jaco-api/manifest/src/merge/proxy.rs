@@ -2,7 +2,7 @@
 //! the engine.
 
 use jaco_model::model::{
-    NetworkSpec, Password, RouteDefinition, RouteSettings, ServiceName, TlsMode, TlsPassthrough,
+    NetworkSpec, Password, RouteDefinition, RouteOptions, ServiceName, TlsMode, TlsPassthrough,
 };
 
 use super::Merge;
@@ -42,8 +42,7 @@ impl Merge<'_, '_, '_> {
             let at = present.unwrap_or(routes.len() - 1);
             let RouteDefinition { tls, options, .. } = &mut routes[at];
 
-            let message = if is_tls && *tls == TlsMode::Off && *options == RouteSettings::default()
-            {
+            let message = if is_tls && *tls == TlsMode::Off && *options == RouteOptions::default() {
                 options.passthrough = Some(TlsPassthrough {
                     service: name.clone(),
                     port: target,

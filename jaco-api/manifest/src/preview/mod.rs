@@ -13,7 +13,8 @@ use jaco_model::model::{
     VolumeName, is_system_path,
 };
 
-pub(crate) use self::routes::{is_preview_variable, list_preview_variables};
+pub(crate) use self::routes::is_preview_variable;
+pub use self::routes::list_preview_variables;
 use crate::{
     compose::{ComposeDraft, MountDraft},
     fields::{Schema, accepted},

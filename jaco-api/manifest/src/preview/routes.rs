@@ -26,7 +26,7 @@ fn find_main(document: &DeploymentDefinition) -> Option<&RouteDefinition<Passwor
 /// Returns the variables of an isolated preview: `JACO_PREVIEW` and, if it has routes, `JACO_URL`,
 /// `JACO_DOMAIN` and `JACO_URL_<SERVICE>`.
 #[must_use]
-pub(crate) fn list_preview_variables(
+pub fn list_preview_variables(
     document: &DeploymentDefinition,
     spec: &PreviewSpec,
 ) -> BTreeMap<String, String> {

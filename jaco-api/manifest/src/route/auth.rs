@@ -1,6 +1,6 @@
 //! Decodes the forward authentication of a route.
 
-use jaco_model::model::{DeploymentName, ForwardAuth, Password, RouteSettings, ServiceName};
+use jaco_model::model::{DeploymentName, ForwardAuth, Password, RouteOptions, ServiceName};
 
 use super::{headers, place, redirect};
 use crate::{
@@ -69,7 +69,7 @@ pub(super) static AUTH: Schema<AuthDraft> = Schema {
 /// Decodes `auth` into the options of its route.
 pub(super) fn decode(
     node: &YamlNode,
-    options: &mut RouteSettings<Password>,
+    options: &mut RouteOptions<Password>,
     report: &mut ProblemList<'_>,
 ) {
     let mut draft = AuthDraft::default();

@@ -19,7 +19,7 @@ use super::{
     yaml::{Value, YamlNode},
 };
 use jaco_model::model::{
-    NO_ROUTE_TIMEOUT, Password, RouteProtocol, RouteSettings, Span, Stickiness, TlsMode,
+    NO_ROUTE_TIMEOUT, Password, RouteOptions, RouteProtocol, Span, Stickiness, TlsMode,
     TlsPassthrough,
 };
 
@@ -35,7 +35,7 @@ pub(super) struct RouteDraft {
     pub(super) port: Option<u16>,
     pub(super) path: Option<String>,
     pub(super) tls: Option<(TlsMode, Mark)>,
-    pub(super) options: RouteSettings<Password>,
+    pub(super) options: RouteOptions<Password>,
 
     http_port: Option<u16>,
     is_literal: bool,
@@ -286,7 +286,7 @@ fn port(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<u16> {
     values::integer(node, 1..=65_535, report).and_then(|port| u16::try_from(port).ok())
 }
 
-fn protocol(node: &YamlNode, options: &mut RouteSettings<Password>, report: &mut ProblemList<'_>) {
+fn protocol(node: &YamlNode, options: &mut RouteOptions<Password>, report: &mut ProblemList<'_>) {
     #[derive(Clone, Copy)]
     enum Scheme {
         Http,

@@ -539,7 +539,7 @@ fn a_port_for_the_host_alone_is_not_opened_to_others() {
         &Memory::default(),
     );
     assert_eq!(out.document.services["db"].0.ports.len(), 1);
-    assert_eq!(out.document.services["db"].0.bound_ports().len(), 2);
+    assert_eq!(out.document.services["db"].0.bound_ports.len(), 2);
     assert_eq!(out.warnings, []);
 }
 

@@ -237,7 +237,7 @@ fn the_way_back_can_be_said_apart() {
         ),
         "web",
     );
-    assert_eq!(schedule.service_labels["team"], "blue");
+    assert_eq!(schedule.labels["team"], "blue");
     let back = schedule.update_for(RevisionOrigin::AutoRollback(1));
     assert_eq!((back.parallelism, back.max_failure_permille), (0, 500));
     assert_eq!(

@@ -1,6 +1,6 @@
 //! The checks of routes.
 
-use jaco_model::model::{RouteDefinition, Span};
+use jaco_model::model::Span;
 
 use crate::support::{Memory, assert_error, resolved};
 
@@ -19,7 +19,7 @@ fn a_check_is_a_path_or_a_mapping_and_reaches_the_cluster() {
         ("{path: '/api?deep=1', status: 401, interval: 5s}", "/api?deep=1", Some(401), 5),
     ] {
         let sent = resolved(&manifest(text), WEB, &Memory::default());
-        let route = RouteDefinition::try_from(sent.document.routes[0].clone()).unwrap();
+        let route = sent.document.routes[0].clone();
         let found = route.options.check.unwrap();
         assert_eq!(
             (&*found.path, found.status, found.interval),

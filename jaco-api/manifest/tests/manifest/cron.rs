@@ -3,7 +3,9 @@
 use std::fmt::Write as _;
 
 use jaco_manifest::{diff, render};
-use jaco_model::model::{Concurrency, CronSchedule, Mode, RestartCondition, ServiceSchedule, Span};
+use jaco_model::model::{
+    Concurrency, CronSchedule, Mode, RestartCondition, ServiceDefinition, Span,
+};
 
 use crate::support::{Memory, problems, resolved};
 
@@ -13,7 +15,7 @@ fn jaco(schedule: &str) -> String {
     format!("deployment: shop\nservices:\n  - name: backup\n    schedule: {schedule}\n")
 }
 
-fn backup(schedule: &str) -> ServiceSchedule {
+fn backup(schedule: &str) -> ServiceDefinition {
     let resolved = resolved(&jaco(schedule), COMPOSE, &Memory::default());
     resolved.document.services["backup"].0.clone()
 }

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use jaco_manifest::{diff, mask};
-use jaco_model::model::{Change, Difference, ManifestDocument};
+use jaco_model::model::{Change, DeploymentDefinition, Difference};
 
 use crate::support::{Memory, resolved};
 
@@ -35,7 +35,7 @@ fn another_endpoint_mode_restarts_nothing() {
     assert_eq!(output, "~ service db\n    endpoint: vip -> dnsrr\n    nothing is restarted\n");
 }
 
-fn manifest(jaco: &str, compose: &str) -> ManifestDocument {
+fn manifest(jaco: &str, compose: &str) -> DeploymentDefinition {
     resolved(jaco, compose, &Memory::default()).document
 }
 

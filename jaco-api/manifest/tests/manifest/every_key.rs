@@ -5,8 +5,8 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use jaco_manifest::{
-    Diagnostic, ManifestFile, ResolveOptions, Severity, Treatment, explain, render, resolve_with,
-    supported, typed::read_storage,
+    Diagnostic, ManifestFile, ResolveOptions, Severity, Treatment, explain, read_storage, render,
+    resolve_with, supported,
 };
 use jaco_model::model::{DeploymentDefinition, PreviewSpec};
 use serde_json::{Value, json};

@@ -97,7 +97,7 @@ fn bytes_that_are_no_text_arrive_as_they_are() {
 fn another_content_is_another_container_of_its_users_alone() {
     let old = stack(b"one").document;
     let new = stack(b"two").document;
-    let digest = |d: &jaco_model::model::ManifestDocument, s: &str| d.services[s].1.digest();
+    let digest = |d: &jaco_model::model::DeploymentDefinition, s: &str| d.services[s].1.digest();
     assert_ne!(digest(&old, "web"), digest(&new, "web"));
     assert_eq!(digest(&old, "other"), digest(&new, "other"));
 

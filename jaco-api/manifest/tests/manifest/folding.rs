@@ -3,7 +3,7 @@
 use jaco_manifest::{check, render, resolve};
 use jaco_model::{
     error::ErrorCode,
-    model::{ContainerSpec, Healthcheck, ManifestDocument, MountSource},
+    model::{ContainerSpec, DeploymentDefinition, Healthcheck, MountSource},
 };
 
 use crate::support::{Memory, NAME, compose, jaco, resolved};
@@ -15,7 +15,7 @@ macro_rules! golden {
     };
 }
 
-fn folded(files: &[(&str, &str)], compose_text: &str) -> ManifestDocument {
+fn folded(files: &[(&str, &str)], compose_text: &str) -> DeploymentDefinition {
     resolved(NAME, compose_text, &Memory::with(files)).document
 }
 

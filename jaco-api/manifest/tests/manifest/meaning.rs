@@ -204,6 +204,6 @@ fn a_backup_is_due_in_its_time_zone() {
         "{NAME}volumes: {{data: {{backup: {{schedule: '@daily', timezone: Asia/Tokyo}}}}}}"
     );
     let document = resolved(&text, WEB, &Memory::default()).document;
-    let (_, policy) = document.services["web"].0.copy_policies().next().unwrap();
+    let policy = document.services["web"].0.copy_policies.values().next().unwrap().clone();
     assert_eq!(policy.backup.unwrap().to_cron_schedule().unwrap().timezone, "Asia/Tokyo");
 }

@@ -147,7 +147,7 @@ fn a_directory_that_is_written_to_is_a_volume_and_begins_with_what_is_there() {
         let (schedule, spec) = &resolved.document.services["db"];
         let MountSource::Volume { name, .. } = &spec.mounts[0].source else { panic!("{spec:?}") };
         assert_eq!(name, "jaco_shop_dir.data");
-        assert_eq!(schedule.volume_contents().count(), begins, "{files:?}");
+        assert_eq!(schedule.initial_contents.len(), begins, "{files:?}");
         assert!(messages(&resolved)[0].contains("`./data`"), "it is told: {files:?}");
     }
     // A later change of the directory restarts nothing.

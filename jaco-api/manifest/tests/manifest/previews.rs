@@ -1,11 +1,11 @@
 //! Tests that a preview shares nothing with the deployment whose manifest it runs.
 
 use jaco_manifest::{ResolveOptions, render, resolve_with};
-use jaco_model::model::{ManifestDocument, MountSource, PreviewSpec, RouteSpec};
+use jaco_model::model::{DeploymentDefinition, MountSource, PreviewSpec, RouteDefinition};
 
 use crate::support::{compose, jaco, same_when_checked, web_with};
 
-fn preview(settings: &str, text: &str) -> Result<ManifestDocument, String> {
+fn preview(settings: &str, text: &str) -> Result<DeploymentDefinition, String> {
     let mut options = ResolveOptions::default();
     options.preview =
         PreviewSpec::new("shop".parse().unwrap(), "PR/7", PreviewSpec::DEFAULT_TTL).ok();
@@ -37,13 +37,13 @@ fn storage_networks_ports_schedules_and_labels_are_its_own() {
         assert!(is_own, "{mount:?}");
     }
     assert_eq!(
-        (spec.mounts.len(), document.volumes.len(), schedule.copy_policies().count()),
+        (spec.mounts.len(), document.volumes.len(), schedule.copy_policies.len()),
         (5, 4, 0)
     );
     assert_eq!(
         (
             schedule.ports[0].published,
-            schedule.bound_ports(),
+            schedule.bound_ports.clone(),
             document.networks["default"].shared_name()
         ),
         (None, vec![], None)
@@ -94,7 +94,7 @@ fn routes_and_their_redirects_get_other_domains() {
     ] {
         let document =
             preview(&format!("{routes}{settings}"), &web_with("", "  my-api: {image: a}")).unwrap();
-        assert_eq!(Vec::from_iter(document.routes.iter().map(RouteSpec::url)), urls);
+        assert_eq!(Vec::from_iter(document.routes.iter().map(RouteDefinition::url)), urls);
         assert_eq!(document.routes[0].options.redirect_to.as_ref().unwrap().url, urls[1]);
         let variable = |name: &str| document.services["web"].1.environment[name].clone().unwrap();
         assert_eq!(
@@ -117,7 +117,7 @@ fn login_urls_and_origins_follow_their_domains() {
              cors: {{origins: ['https://other.test', 'https://shop.test']}}}}\n"
         );
         let route = preview(&routes, &web_with("", "")).unwrap().routes.remove(0);
-        jaco_model::model::RouteDefinition::try_from(route).unwrap().options
+        route.options
     };
 
     let options = rename("https://shop.test/in?rd={url}");

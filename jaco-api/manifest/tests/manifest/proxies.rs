@@ -1,6 +1,6 @@
 //! Tests TLS passthrough, ports on one address, authentication and pages.
 
-use jaco_model::model::{NO_ROUTE_TIMEOUT, RouteDefinition, TlsMode};
+use jaco_model::model::{NO_ROUTE_TIMEOUT, TlsMode};
 
 use crate::support::{
     Memory, NAME, assert_error, assert_warning, document, resolved, service, web_with,
@@ -20,7 +20,7 @@ fn port_443_gets_the_tls_connections_and_never_plain_http() {
         let [route] = &document(&web_with(&format!("ports: [{ports}]"), other)).routes[..] else {
             panic!("{ports}")
         };
-        let to = RouteDefinition::try_from(route.clone()).unwrap().options.passthrough.unwrap();
+        let to = route.clone().options.passthrough.unwrap();
         assert_eq!((route.service.as_str(), route.port), http);
         assert_eq!((to.service.as_str(), to.port, to.redirects_http), ("web", 8443, redirects));
     }
@@ -31,11 +31,7 @@ fn a_route_passes_tls_through_without_options_that_need_its_requests() {
     let web = web_with("", "");
     let route = &resolved(&routed("tls: passthrough, http_port: 80"), &web, &()).document.routes[0];
     assert_eq!(
-        (
-            &route.tls,
-            route.port,
-            RouteDefinition::try_from(route.clone()).unwrap().options.passthrough.unwrap().port
-        ),
+        (&route.tls, route.port, route.clone().options.passthrough.unwrap().port),
         (&TlsMode::Off, 80, 443)
     );
     for option in ["basic_auth: {a: b}", "path: /x", "auth: {service: web, port: 1, path: /}"] {
@@ -59,7 +55,7 @@ fn a_port_for_one_address_is_never_open_on_all() {
         "",
     );
     let schedule = service(&text, "web").0;
-    let bound: Vec<_> = schedule.bound_ports().iter().map(ToString::to_string).collect();
+    let bound: Vec<_> = schedule.bound_ports.iter().map(ToString::to_string).collect();
     assert_eq!(bound, ["127.0.0.1:8080/tcp", "[::1]:53/udp", "192.0.2.1:81/tcp"]);
     assert!(schedule.ports.is_empty() && document(&text).routes.is_empty());
     assert_warning(NAME, &text, "port 80 is not published");
@@ -99,7 +95,8 @@ fn pages_travel_unchanged_and_restart_nothing() {
     let web = web_with("", "");
     let (schedule, spec) =
         &resolved(&jaco, &web, &Memory::with(&[("m.html", "$5 ü")])).document.services["web"];
-    assert_eq!(Vec::from_iter(schedule.pages()), [("503", "$5 ü"), ("maintenance", "$5 ü")]);
+    let pages = schedule.pages.iter().map(|(name, html)| (name.as_str(), html.as_str()));
+    assert_eq!(Vec::from_iter(pages), [("503", "$5 ü"), ("maintenance", "$5 ü")]);
     assert_eq!(*spec, service(&web, "web").1);
     assert_error(&jaco, &web, "`m.html` does not exist");
     assert_error(&format!("{NAME}error_pages: {{500: m.html}}"), &web, "does not report `500`");

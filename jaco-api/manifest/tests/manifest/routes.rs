@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt::Write as _};
 use jaco_manifest::{check, diff, mask, mask_passwords, render};
 use jaco_model::model::{
     CorsPolicy, HeaderChanges, HeaderRules, Password, RedirectSpec, RequestRate, RouteDefinition,
-    RouteOptions, RouteProtocol, RouteSettings, Span, Stickiness,
+    RouteOptions, RouteProtocol, Span, Stickiness,
 };
 
 use crate::support::{Memory, compose, jaco, problems, resolved};
@@ -29,29 +29,28 @@ fn texts(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
 
 #[test]
 fn every_option_has_its_forms() {
-    let expected = RouteOptions {
-        strip_path: true,
-        redirect_to: None,
-        headers: HeaderRules {
-            request: HeaderChanges {
-                set: texts(&[("x-tenant", "shop")]),
-                remove: vec!["x-debug".to_owned()],
-            },
-            response: HeaderChanges {
-                set: texts(&[("cache-control", "max-age=60, public")]),
-                remove: vec!["server".to_owned(), "x-powered-by".to_owned()],
-            },
+    let mut expected = RouteOptions::default();
+    expected.strip_path = true;
+    expected.headers = HeaderRules {
+        request: HeaderChanges {
+            set: texts(&[("x-tenant", "shop")]),
+            remove: vec!["x-debug".to_owned()],
         },
-        timeout: Some(Span::secs(90)),
-        max_body: Some(10 << 20),
-        sticky: Some(Stickiness::Cookie),
-        basic_auth: [("ann".to_owned(), Password("s3:cret".to_owned()))].into(),
-        rate_limit: Some(RequestRate { requests: 10, per: Span::secs(1), burst: 20 }),
-        allow: vec!["10.0.0.0/8".parse().unwrap(), "192.0.2.7/32".parse().unwrap()],
-        deny: vec!["2001:db8::/32".parse().unwrap()],
-        compress: true,
-        protocol: RouteProtocol::H2c,
+        response: HeaderChanges {
+            set: texts(&[("cache-control", "max-age=60, public")]),
+            remove: vec!["server".to_owned(), "x-powered-by".to_owned()],
+        },
     };
+    expected.timeout = Some(Span::secs(90));
+    expected.max_body = Some(10 << 20);
+    expected.sticky = Some(Stickiness::Cookie);
+    expected.basic_auth = [("ann".to_owned(), Password("s3:cret".to_owned()))].into();
+    expected.rate_limit = Some(RequestRate { requests: 10, per: Span::secs(1), burst: 20 });
+    expected.allow = vec!["10.0.0.0/8".parse().unwrap(), "192.0.2.7/32".parse().unwrap()];
+    expected.deny = vec!["2001:db8::/32".parse().unwrap()];
+    expected.compress = true;
+    expected.protocol = RouteProtocol::H2c;
+
     let given = options(
         "strip_path: yes
     headers:
@@ -289,7 +288,7 @@ fn a_literal_path_keeps_its_final_slash_outside_the_key() {
 #[test]
 fn options_that_change_nothing_are_not_stored() {
     for keys in ["literal_path: true", "path: /, literal_path: true", "forward_password: true"] {
-        assert_eq!(route_with(keys).options, RouteSettings::default(), "{keys}");
+        assert_eq!(route_with(keys).options, RouteOptions::default(), "{keys}");
     }
     assert!(route_with("forward_password: true, basic_auth: {ann: a}").options.forward_password);
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jaco_manifest::{
     Checked, Diagnostic, FileProblem, Files, ManifestFile, Resolved, Source, check, render, resolve,
 };
-use jaco_model::model::{ContainerSpec, ManifestDocument, ServiceSchedule};
+use jaco_model::model::{ContainerSpec, DeploymentDefinition, ServiceDefinition};
 
 /// Files in memory, next to a manifest in `/srv/app`.
 #[derive(Default)]
@@ -53,11 +53,11 @@ pub(crate) fn same_when_checked(resolved: &Resolved) {
     assert_eq!(document, resolved.document, "{}", resolved.compose);
 }
 
-pub(crate) fn document(compose_text: &str) -> ManifestDocument {
+pub(crate) fn document(compose_text: &str) -> DeploymentDefinition {
     resolved(NAME, compose_text, &Memory::default()).document
 }
 
-pub(crate) fn service(compose_text: &str, name: &str) -> (ServiceSchedule, ContainerSpec) {
+pub(crate) fn service(compose_text: &str, name: &str) -> (ServiceDefinition, ContainerSpec) {
     document(compose_text).services[name].clone()
 }
 

@@ -9,8 +9,8 @@ use crate::{
     pb,
 };
 
-impl From<model::RouteSpec<Hidden>> for pb::Route {
-    fn from(r: model::RouteSpec<Hidden>) -> Self {
+impl From<model::RouteDefinition<Hidden>> for pb::Route {
+    fn from(r: model::RouteDefinition<Hidden>) -> Self {
         Self {
             domain: r.domain,
             path: r.path,
@@ -25,7 +25,7 @@ impl From<model::RouteSpec<Hidden>> for pb::Route {
         }
     }
 }
-impl TryFrom<pb::Route> for model::RouteSpec<Hidden> {
+impl TryFrom<pb::Route> for model::RouteDefinition<Hidden> {
     type Error = InvalidMessage;
     fn try_from(r: pb::Route) -> Result<Self, InvalidMessage> {
         Ok(Self {
@@ -47,37 +47,64 @@ impl TryFrom<pb::Route> for model::RouteSpec<Hidden> {
 }
 
 impl From<model::RouteOptions<Hidden>> for pb::RouteOptions {
-    fn from(mut o: model::RouteOptions<Hidden>) -> Self {
-        let extras = encode_extras(&o.headers.take_extras());
+    fn from(o: model::RouteOptions<Hidden>) -> Self {
+        let extras = encode_extras(&o);
+        // Names all fields, so that a new one cannot be left out of responses unnoticed.
+        let model::RouteOptions {
+            strip_path,
+            redirect_to,
+            headers,
+            timeout,
+            max_body,
+            sticky,
+            basic_auth,
+            rate_limit,
+            allow,
+            deny,
+            compress,
+            protocol,
+            auth: _,
+            allow_preflight: _,
+            exact_path: _,
+            passthrough: _,
+            check: _,
+            literal_path: _,
+            upstream_tls: _,
+            cors: _,
+            login_url: _,
+            forward_password: _,
+            port_from_image: _,
+        } = o;
+
         let texts = |nets: Vec<IpNet>| nets.iter().map(ToString::to_string).collect();
         Self {
-            strip_path: o.strip_path,
-            redirect_to: o.redirect_to.map(|to| pb::RouteRedirect {
+            strip_path,
+            redirect_to: redirect_to.map(|to| pb::RouteRedirect {
                 url: to.url,
                 permanent: to.permanent,
                 keep_path: to.keep_path,
             }),
-            request_headers: encode_headers(o.headers.request),
-            response_headers: encode_headers(o.headers.response),
-            timeout_ms: o.timeout.map(|t| t.0),
-            max_body: o.max_body,
-            sticky: match o.sticky {
+            request_headers: encode_headers(headers.request),
+            response_headers: encode_headers(headers.response),
+            timeout_ms: timeout.map(|t| t.0),
+            max_body,
+            sticky: match sticky {
                 None => pb::Stickiness::Unspecified,
                 Some(model::Stickiness::Cookie) => pb::Stickiness::Cookie,
                 Some(model::Stickiness::Ip) => pb::Stickiness::Ip,
             }
             .into(),
-            users: o.basic_auth.into_keys().collect(),
-            rate_limit: o.rate_limit.map(|rate| pb::RequestRate {
+            users: basic_auth.into_keys().collect(),
+            rate_limit: rate_limit.map(|rate| pb::RequestRate {
                 requests: rate.requests,
                 per_ms: rate.per.0,
                 burst: rate.burst,
             }),
-            allow: texts(o.allow),
-            deny: texts(o.deny),
+            allow: texts(allow),
+            deny: texts(deny),
             extras,
-            compress: o.compress,
-            protocol: match o.protocol {
+            compress,
+            protocol: match protocol {
                 model::RouteProtocol::Http => pb::RouteProtocol::Unspecified,
                 model::RouteProtocol::H2c => pb::RouteProtocol::H2c,
             }
@@ -89,7 +116,13 @@ impl TryFrom<pb::RouteOptions> for model::RouteOptions<Hidden> {
     type Error = InvalidMessage;
     fn try_from(o: pb::RouteOptions) -> Result<Self, InvalidMessage> {
         let unknown = |field: &'static str| move |e| InvalidMessage::new(field, e);
-        let mut options = Self {
+        let extras = match &o.extras {
+            Some(json) => {
+                serde_json::from_str(json).map_err(|e| InvalidMessage::new("extras", e))?
+            }
+            None => Self::default(),
+        };
+        Ok(Self {
             strip_path: o.strip_path,
             redirect_to: o.redirect_to.map(|to| model::RedirectSpec {
                 url: to.url,
@@ -120,21 +153,31 @@ impl TryFrom<pb::RouteOptions> for model::RouteOptions<Hidden> {
                 pb::RouteProtocol::Unspecified => model::RouteProtocol::Http,
                 pb::RouteProtocol::H2c => model::RouteProtocol::H2c,
             },
-        };
-        if let Some(json) = o.extras {
-            let extras =
-                serde_json::from_str(&json).map_err(|e| InvalidMessage::new("extras", e))?;
-            options.headers.put_extras(&extras);
-        }
-        Ok(options)
+            ..extras
+        })
     }
 }
 
-fn encode_extras(extras: &model::RouteExtras) -> Option<String> {
-    if *extras == model::RouteExtras::default() {
+/// Encodes the options that the message has no fields for.
+fn encode_extras(options: &model::RouteOptions<Hidden>) -> Option<String> {
+    let extras = model::RouteOptions::<Hidden> {
+        auth: options.auth.clone(),
+        allow_preflight: options.allow_preflight,
+        exact_path: options.exact_path,
+        passthrough: options.passthrough.clone(),
+        check: options.check.clone(),
+        literal_path: options.literal_path.clone(),
+        upstream_tls: options.upstream_tls,
+        cors: options.cors.clone(),
+        login_url: options.login_url.clone(),
+        forward_password: options.forward_password,
+        port_from_image: options.port_from_image,
+        ..model::RouteOptions::default()
+    };
+    if extras == model::RouteOptions::default() {
         return None;
     }
-    Some(serde_json::to_string(extras).expect("the extras have only string keys"))
+    Some(serde_json::to_string(&extras).expect("the options have only string keys"))
 }
 
 fn parse_networks(field: &'static str, texts: &[String]) -> Result<Vec<IpNet>, InvalidMessage> {

@@ -1,33 +1,8 @@
 //! The ingress configuration of a node, as plain data: the replicas behind each route and published port.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::net::IpAddr;
 
-use super::{DeploymentName, NodeName, Protocol, ProxyProtocol, ReplicaId, RouteSpec, ServiceName};
-
-/// The complete ingress configuration of one node. The node closes everything that is not in it. All nodes
-/// have the same routes and ports.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Frontends {
-    /// The node.
-    pub node: NodeName,
-    /// The raft index of the state that it was computed from.
-    pub index: u64,
-    /// The routes of all deployments, by domain and path.
-    pub routes: Vec<FrontRoute>,
-    /// The published ports of all deployments.
-    pub ports: BTreeMap<(u16, Protocol), FrontPort>,
-}
-
-/// A route: a domain and path whose requests go to a service.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FrontRoute {
-    /// Its deployment.
-    pub deployment: DeploymentName,
-    /// Its definition in the manifest.
-    pub spec: RouteSpec,
-    /// The replicas that receive the requests.
-    pub backends: Vec<Backend>,
-}
+use super::{DeploymentName, NodeName, ProxyProtocol, ReplicaId, ServiceName};
 
 /// A published port of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]

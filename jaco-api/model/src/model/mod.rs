@@ -15,7 +15,6 @@ mod backups;
 mod bind_allowlist;
 mod certificates;
 mod challenge;
-mod compat;
 mod container;
 mod cron;
 mod deployment;
@@ -88,17 +87,13 @@ pub use certificates::{
     CertificatePhase, CertificateSource, CertificateSummary, ServedCertificate, StoredCertificate,
 };
 pub use challenge::{Challenge, ChallengeKind, TxtRecord};
-pub use compat::*;
 pub use container::*;
 pub use cron::{
     Concurrency, CronSchedule, CronStatus, Run, RunFate, RunHistory, RunState, RunStatus,
 };
-#[doc(hidden)]
-pub use deployment::DeploymentDefinition;
 pub use deployment::{
-    Deployment, DeploymentPhase, NetworkSpec, NetworkSummary, RevisionOrigin, Rollout,
-    RolloutPhase, VolumeSpec,
-    compat::{ManifestDocument, PlannedService, Revision},
+    Deployment, DeploymentDefinition, DeploymentPhase, NetworkSpec, NetworkSummary, RevisionOrigin,
+    Rollout, RolloutPhase, VolumeSpec,
 };
 #[doc(hidden)]
 pub use disk_fault::{DiskFault, DiskFaultKind, NodeDisk};
@@ -115,7 +110,7 @@ pub use file::{
 };
 #[doc(hidden)]
 pub use foreign_text::is_deceptive;
-pub use frontend::{Backend, FrontPort, FrontRoute, Frontends};
+pub use frontend::{Backend, FrontPort};
 pub use hazard::{Hazard, UnknownHazard};
 pub use ids::{
     ClusterId, DeploymentName, Digest, FileName, Identity, InvalidName, NetworkName, NodeId,
@@ -165,15 +160,14 @@ pub use route::{
     ForwardAuth, HeaderChanges, HeaderRules, Hidden, LOGIN_URL_PLACEHOLDER, NO_ROUTE_TIMEOUT,
     Password, PasswordScheme, RedirectSpec, RequestRate, RouteProtocol, Stickiness, TlsMode,
     TlsPassthrough,
-    compat::{RouteExtras, RouteOptions, RouteSpec, UnreadableRoute},
     cors::CorsPolicy,
-    definition::{RouteCheck, RouteDefinition, RouteSettings},
+    definition::{RouteCheck, RouteDefinition, RouteOptions},
 };
 pub use sealed::Sealed;
 pub use service::{
     BoundPort, DEFAULT_PAGE, DependencyCondition, EndpointMode, FailureAction, MAINTENANCE_PAGE,
     Mode, Placement, Protocol, ProxyProtocol, PublishedPort, RestartCondition, RestartPolicy,
-    UpdateConfig, UpdateOrder, compat::schedule::ServiceSchedule,
+    UpdateConfig, UpdateOrder, definition::ServiceDefinition,
 };
 pub use updates::{DeploymentUpdates, ImageUpdate, ImageUpdateState, SafetyPoint, UpdatePolicy};
 #[doc(hidden)]
@@ -184,9 +178,8 @@ pub use updates::{
 // The engine's own types. They are not offered to programs, so that they can change with every release.
 #[doc(hidden)]
 pub use service::{
-    compat::UnreadableSettings,
-    definition::ServiceDefinition,
     storage::{ServiceStorage, StorageAccess},
+    stored::UnreadableSettings,
 };
 pub use serving::{
     Listener, NodeRoutes, RouteDetail, RouteMatch, ServedDomain, ServedRoute, ServedUpstream,

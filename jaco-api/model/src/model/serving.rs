@@ -5,7 +5,8 @@ use std::{fmt, net::SocketAddr};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    CertificateSummary, DeploymentName, Digest, Hidden, NodeName, ReplicaId, RouteSpec, ServiceName,
+    CertificateSummary, DeploymentName, Digest, Hidden, NodeName, ReplicaId, RouteDefinition,
+    ServiceName,
 };
 
 /// A port on which a node must listen for clients.
@@ -47,7 +48,7 @@ pub struct StoredRoute {
     pub deployment: DeploymentName,
     /// The route.
     #[serde(flatten)]
-    pub route: RouteSpec<Hidden>,
+    pub route: RouteDefinition<Hidden>,
 }
 
 /// The result of comparing the actual routes of a node with the stored ones.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ClusterId, CronStatus, DeploymentName, Health, Hidden, NodeId, NodeName, NodeStatus, Reason,
-    ReplicaId, ReplicaState, RolloutPhase, RouteSpec, ServiceName, Timestamp,
+    ReplicaId, ReplicaState, RolloutPhase, RouteDefinition, ServiceName, Timestamp,
 };
 
 /// The role of a node in raft.
@@ -175,7 +175,7 @@ pub struct DeploymentStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutStatus>,
     /// Routes.
-    pub routes: Vec<RouteSpec<Hidden>>,
+    pub routes: Vec<RouteDefinition<Hidden>>,
     /// The time at which it was first applied.
     pub created_at: Timestamp,
     /// The time at which the current revision was created.

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use jaco_client::model::{
-    ClusterProblem, DeploymentStatus, Hidden, ProblemSubject, RouteSpec, Timestamp, UsageHistory,
-    UsagePoint, UsageSeries,
+    ClusterProblem, DeploymentStatus, Hidden, ProblemSubject, RouteDefinition, Timestamp,
+    UsageHistory, UsagePoint, UsageSeries,
 };
 use maud::{Markup, html};
 
@@ -27,7 +27,7 @@ const FAILURE_SHARE: f32 = 0.05;
 
 struct SiteRoute<'a> {
     deployment: &'a DeploymentStatus,
-    route: &'a RouteSpec<Hidden>,
+    route: &'a RouteDefinition<Hidden>,
     state: RouteState,
 }
 

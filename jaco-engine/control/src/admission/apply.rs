@@ -2,10 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_manifest::{
-    Diagnostic, PathProposal, Severity, Source, StorageRequest,
-    typed::{self, CheckedManifest},
-};
+use jaco_manifest::{Checked, Diagnostic, PathProposal, Severity, Source, StorageRequest};
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
@@ -16,7 +13,7 @@ use jaco_model::{
 };
 use jaco_state::{
     command::{
-        ApplyDefinition, ApplyWithVolumes, Command, Outcome, SafetyRequest, bind_to_volumes,
+        ApplyDeployment, ApplyWithVolumes, Command, Outcome, SafetyRequest, bind_to_volumes,
     },
     seal::{self, Keyring},
     state::{InactiveServices, State, VolumeRecord},
@@ -40,7 +37,7 @@ pub struct AdmittedManifest {
     pub document: DeploymentDefinition,
     /// Warnings about parts that have no effect or are probably mistakes.
     pub warnings: Vec<Diagnostic>,
-    pub(super) command: ApplyDefinition,
+    pub(super) command: ApplyDeployment,
     /// The images of each service whose tags stand for another build than before.
     pub(super) moved_images: BTreeMap<ServiceName, BTreeSet<String>>,
     /// The volumes that the nodes have reported, and a digest of the facts on which the choice of storage relied.
@@ -93,7 +90,7 @@ impl AdmittedManifest {
     }
     /// Returns the command that puts the manifest in force.
     #[must_use]
-    pub fn command(&self) -> &ApplyDefinition {
+    pub fn command(&self) -> &ApplyDeployment {
         &self.command
     }
 }
@@ -122,7 +119,7 @@ pub fn admit_manifest(
 pub(crate) struct RequestedManifest<'a> {
     sources: (&'a Source, &'a Source),
     /// The manifest with the storage that the client proposes.
-    proposed: CheckedManifest,
+    proposed: Checked,
     storage: StorageRequest,
     /// The setting `traefik_config`, if it is set and the manifest translates labels.
     traefik_config: Option<String>,
@@ -139,7 +136,7 @@ impl<'a> RequestedManifest<'a> {
         jaco: &'a Source,
         compose: &'a Source,
     ) -> Result<Self, ApiError> {
-        let traefik_config = if typed::translates_labels(jaco) {
+        let traefik_config = if jaco_manifest::translates_labels(jaco) {
             open_traefik_config(state, keyring)?
         } else {
             None
@@ -148,7 +145,7 @@ impl<'a> RequestedManifest<'a> {
         let members = state.servers().map(|n| n.name.clone()).collect();
         let unknown = jaco_manifest::unknown_hosts(jaco, &members);
         let (proposed, storage) =
-            match typed::read_storage(jaco, compose, traefik_config.as_deref()) {
+            match jaco_manifest::read_storage(jaco, compose, traefik_config.as_deref()) {
                 Ok(read) => read,
                 Err(problems) => {
                     return Err(combine_errors(problems.into_iter().chain(unknown).collect()));
@@ -254,20 +251,19 @@ impl<'a> RequestedManifest<'a> {
         )?;
         let has_mounts =
             proposed.services.values().any(|(_, container)| !container.mounts.is_empty());
-        let CheckedManifest {
-            mut document, mut warnings, written_routes, has_label_routes, ..
-        } = if has_mounts {
-            let (jaco, compose) = self.sources;
-            typed::check_with_storage(
-                jaco,
-                compose,
-                &choice.bindings,
-                self.traefik_config.as_deref(),
-            )
-            .map_err(combine_errors)?
-        } else {
-            self.proposed.clone()
-        };
+        let Checked { mut document, mut warnings, written_routes, has_label_routes, .. } =
+            if has_mounts {
+                let (jaco, compose) = self.sources;
+                jaco_manifest::check_with_storage(
+                    jaco,
+                    compose,
+                    &choice.bindings,
+                    self.traefik_config.as_deref(),
+                )
+                .map_err(combine_errors)?
+            } else {
+                self.proposed.clone()
+            };
         let schedules = document.services.iter_mut().map(|(name, (schedule, _))| (name, schedule));
         bind_to_volumes(state, deployment, schedules);
         warnings.extend(reach::complete(
@@ -298,7 +294,7 @@ impl<'a> RequestedManifest<'a> {
         }
         warnings.extend(dumps::review_dumps(state, &document)?);
         let (services, documents) = seal_containers(state, keyring, &mut document);
-        let mut command = ApplyDefinition {
+        let mut command = ApplyDeployment {
             deployment: deployment.clone(),
             services,
             networks: document.networks.clone(),

@@ -8,7 +8,7 @@ use std::{
     path::Path,
 };
 
-use jaco_manifest::typed::host_rights;
+use jaco_manifest::host_rights;
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
@@ -19,7 +19,7 @@ use jaco_model::{
     },
 };
 use jaco_state::{
-    command::{ApplyDefinition, ApplyWithVolumes, Command},
+    command::{ApplyDeployment, ApplyWithVolumes, Command},
     seal::{self, Keyring},
     state::{State, is_host_path, unbind_from_paths},
 };
@@ -115,7 +115,7 @@ impl DrillCopy {
     /// Returns the command that starts the services of the copy.
     pub(crate) fn into_command(mut self, state: &State, keyring: &Keyring) -> Command {
         let (services, documents) = seal_containers(state, keyring, &mut self.document);
-        let apply = ApplyDefinition {
+        let apply = ApplyDeployment {
             deployment: self.spec.deployment.clone(),
             services,
             networks: self.document.networks,

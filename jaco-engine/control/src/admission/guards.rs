@@ -3,13 +3,13 @@
 use jaco_manifest::Diagnostic;
 use jaco_model::model::{DeploymentName, RouteDefinition};
 use jaco_state::{
-    command::{ApplyDefinition, Command},
+    command::{ApplyDeployment, Command},
     state::{State, WeakenedAddress, list_weakened_addresses},
 };
 
 /// Warns about the guarded routes that an apply removes, although their service stays reachable at
 /// that address. Its differences show all other changes of guards.
-pub(super) fn warn_about_removed_guards(state: &State, apply: &ApplyDefinition) -> Vec<Diagnostic> {
+pub(super) fn warn_about_removed_guards(state: &State, apply: &ApplyDeployment) -> Vec<Diagnostic> {
     let warn = |address: WeakenedAddress| {
         let message = format!("a route is removed, and a broader one now serves {address}");
         let hint = "keep the route, or add its guards to the broader one";

@@ -5,7 +5,7 @@ use std::fmt;
 use jaco_manifest::Diagnostic;
 use jaco_model::{
     error::ApiError,
-    model::{DeploymentDefinition, Feature, Password, RouteDefinition, RouteSettings},
+    model::{DeploymentDefinition, Feature, Password, RouteDefinition, RouteOptions},
 };
 use jaco_state::state::{State, has_guards_of};
 
@@ -24,7 +24,7 @@ const APPLY_AGAIN_HINT: &str = "finish the upgrade, and apply the deployment aga
 pub(super) fn adapt_to_members(
     state: &State,
     document: &mut DeploymentDefinition,
-    written: &[RouteSettings<Password>],
+    written: &[RouteOptions<Password>],
 ) -> Result<Vec<Diagnostic>, ApiError> {
     if state.supports(Feature::ProxyOptions) {
         return Ok(Vec::new());
@@ -79,7 +79,7 @@ enum PathDifference {
 }
 
 impl PathDifference {
-    fn of(path: &str, literal: &str, options: &RouteSettings<Password>) -> Self {
+    fn of(path: &str, literal: &str, options: &RouteOptions<Password>) -> Self {
         if literal != path {
             Self::Gains(path.to_owned())
         } else if options.exact_path {
@@ -131,12 +131,12 @@ fn find_unguarded_path(
 }
 
 /// Returns whether a route refuses every client that another one of its manifest refuses.
-fn is_as_strict(own: &RouteSettings<Password>, other: &RouteSettings<Password>) -> bool {
+fn is_as_strict(own: &RouteOptions<Password>, other: &RouteOptions<Password>) -> bool {
     has_guards_of(own, other) && (other.basic_auth.is_empty() || own.basic_auth == other.basic_auth)
 }
 
-fn is_guarded<P>(options: &RouteSettings<P>) -> bool {
-    !has_guards_of(&RouteSettings::<Password>::default(), options)
+fn is_guarded<P>(options: &RouteOptions<P>) -> bool {
+    !has_guards_of(&RouteOptions::<Password>::default(), options)
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use jaco_model::{
     },
 };
 use jaco_state::{
-    command::ApplyDefinition,
+    command::ApplyDeployment,
     seal::{self, Keyring, SealError},
     state::State,
 };
@@ -98,7 +98,7 @@ pub(super) fn list_options<'a, P>(
 
 /// Seals the options of a command if all members can open them. A value of the active revision keeps its ciphertext, so that
 /// the state can tell that nothing changed.
-pub(super) fn seal_options(state: &State, keyring: &Keyring, command: &mut ApplyDefinition) {
+pub(super) fn seal_options(state: &State, keyring: &Keyring, command: &mut ApplyDeployment) {
     if !state.supports(Feature::SealedOptions) {
         return;
     }

@@ -214,7 +214,7 @@ mod tests {
             volumes: {data: {backup: {schedule: '@daily', timezone: Asia/Tokyo}}}\n";
         let jaco = Source { name: "jaco.yaml".to_owned(), text: jaco.to_owned() };
         let text = "services: {db: {image: 'db:1', volumes: ['data:/data']}}\nvolumes: {data: {}}";
-        let document = jaco_manifest::typed::read_storage(&jaco, &compose(text), None);
+        let document = jaco_manifest::read_storage(&jaco, &compose(text), None);
         let document = document.unwrap().0.document;
 
         let mut world = world(&["a", "b"]);

@@ -1,6 +1,6 @@
 //! Authorizes, validates and encrypts the setting `traefik_config`, and decrypts it for manifests.
 
-use jaco_manifest::{Diagnostic, typed};
+use jaco_manifest::Diagnostic;
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{Digest, Feature, Principal, Role},
@@ -67,7 +67,7 @@ fn check_text(text: &str) -> Result<(), ApiError> {
         return Err(ApiError::new(ErrorCode::ValidationFailed, message).with("hint", hint));
     }
 
-    typed::check_traefik_config(text).map_err(|mut diagnostics| {
+    jaco_manifest::check_traefik_config(text).map_err(|mut diagnostics| {
         // Errors end up in logs, and the lines may contain password hashes.
         for diagnostic in &mut diagnostics {
             diagnostic.source.clear();
@@ -104,7 +104,7 @@ pub(crate) fn show_traefik_config(
     keyring: &Keyring,
 ) -> Result<Option<String>, ApiError> {
     let text = open_traefik_config(state, keyring)?;
-    Ok(text.map(|text| format!("{MASKED_HEADER}\n{}", typed::mask_traefik_config(&text))))
+    Ok(text.map(|text| format!("{MASKED_HEADER}\n{}", jaco_manifest::mask_traefik_config(&text))))
 }
 
 /// Warns if a rollback restores routes that were translated with another `traefik_config`.

@@ -8,7 +8,7 @@ use jaco_ingress::route::{
     UpstreamProtocol,
 };
 use jaco_model::model::{
-    HeaderChanges, PasswordScheme, RedirectSpec, RequestRate, RouteProtocol, RouteSettings, Sealed,
+    HeaderChanges, PasswordScheme, RedirectSpec, RequestRate, RouteOptions, RouteProtocol, Sealed,
     Stickiness,
 };
 use jaco_state::seal::{self, Keyring};
@@ -61,7 +61,7 @@ impl RoutePasswords {
 /// Converts the options of a route. Users whose password cannot be decrypted cannot log in. If none can be
 /// decrypted, no user can.
 pub(super) fn convert_options(
-    wanted: &RouteSettings,
+    wanted: &RouteOptions,
     mut policy: RoutePolicy,
     passwords: &mut RoutePasswords,
 ) -> IngressRouteOptions {
@@ -131,11 +131,11 @@ mod tests {
 
     use super::*;
 
-    fn asking(keyring: &Keyring, users: &[&str]) -> RouteSettings {
+    fn asking(keyring: &Keyring, users: &[&str]) -> RouteOptions {
         let sealed = |user: &&str| {
             ((*user).to_owned(), keyring.seal(seal::ROUTE_PASSWORD, format!("{user}1").as_bytes()))
         };
-        let mut options = RouteSettings::default();
+        let mut options = RouteOptions::default();
         options.basic_auth = users.iter().map(sealed).collect();
         options
     }
@@ -152,7 +152,7 @@ mod tests {
             remove: vec!["server".to_owned()],
         };
         let url = "https://b.example".to_owned();
-        let mut wanted = RouteSettings::default();
+        let mut wanted = RouteOptions::default();
         wanted.strip_path = true;
         wanted.redirect_to = Some(RedirectSpec { url, permanent: true, keep_path: true });
         wanted.headers = HeaderRules { request: changes.clone(), response: changes };
@@ -193,7 +193,7 @@ mod tests {
         assert_eq!(found, expected);
         let mut passwords = RoutePasswords::new(Keyring::ephemeral());
         let nothing =
-            convert_options(&RouteSettings::default(), RoutePolicy::default(), &mut passwords);
+            convert_options(&RouteOptions::default(), RoutePolicy::default(), &mut passwords);
         assert_eq!(nothing, IngressRouteOptions::default());
     }
 
@@ -219,7 +219,7 @@ mod tests {
         assert_eq!(users(&found), Some(Vec::new()), "a password is required, but none is known");
         assert!(without.lacks_data_key());
         cluster.rotate().unwrap();
-        let mut late = RouteSettings::default();
+        let mut late = RouteOptions::default();
         late.basic_auth = [("ann".to_owned(), cluster.seal(seal::ROUTE_PASSWORD, b"ann2"))].into();
         let member = Keyring::ephemeral();
         let mut early = RoutePasswords::new(member.clone());

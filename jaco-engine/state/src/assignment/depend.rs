@@ -10,7 +10,6 @@ use jaco_model::model::{
     Replica, ReplicaId, ReplicaState, Rollout, RolloutPhase, ServiceName,
 };
 
-pub use super::compat::of_depend::*;
 use super::{restored_job, volumes::writers::waits_for_handover};
 use crate::state::{State, StoredRevision, StoredService};
 

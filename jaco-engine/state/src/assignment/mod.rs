@@ -6,7 +6,6 @@
 
 mod backends;
 mod certificates;
-mod compat;
 mod content;
 pub mod depend;
 mod draining;
@@ -35,7 +34,6 @@ use jaco_model::model::{
 pub(crate) use backends::BackendFinder;
 pub use backends::{Entrance, RetargetedEntrance, list_retargeted};
 pub use certificates::{ServedCertificates, served_certificates};
-pub use compat::*;
 pub use content::Content;
 pub use draining::{DrainRequest, DrainingReplicas, has_clients, is_published};
 pub use fence::{fence, fence_jobs, hold_writers};

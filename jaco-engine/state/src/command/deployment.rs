@@ -13,7 +13,7 @@ use jaco_model::{
 };
 
 use super::{
-    Outcome, STORAGE_CHANGED, content, file, generation, rejection::Rejection, rollout,
+    Command, Outcome, STORAGE_CHANGED, content, file, generation, rejection::Rejection, rollout,
     updates::data_rollback,
 };
 use crate::state::{
@@ -23,7 +23,7 @@ use crate::state::{
 
 /// Applies new content to a deployment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ApplyDefinition {
+pub struct ApplyDeployment {
     /// The deployment.
     pub deployment: DeploymentName,
     /// The schedule of each service and the digest of its container document.
@@ -42,7 +42,7 @@ pub struct ApplyDefinition {
     pub privileged: BTreeMap<ServiceName, Vec<String>>,
 }
 
-impl ApplyDefinition {
+impl ApplyDeployment {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
         let present = tx.view().deployment(&self.deployment).cloned();
         if let Some(deployment) = &present {
@@ -177,7 +177,13 @@ pub(super) fn audit_privileges(
     tx.audit(AuditKind::PrivilegedWorkloadAdmitted, payload(facts));
 }
 
-impl Row for ApplyDefinition {
+impl From<ApplyDeployment> for Command {
+    fn from(apply: ApplyDeployment) -> Self {
+        Self::ApplyDeployment(Box::new(apply))
+    }
+}
+
+impl Row for ApplyDeployment {
     type Message = pb::ApplyDeployment;
     fn write(&self) -> pb::ApplyDeployment {
         let documents = self.documents.iter().map(|(digest, sealed)| (*digest, sealed.clone()));

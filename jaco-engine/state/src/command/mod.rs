@@ -8,7 +8,6 @@ mod audit;
 mod certificates;
 mod cluster;
 mod codec;
-mod compat;
 mod content;
 mod cron;
 mod delete;
@@ -54,12 +53,11 @@ pub use certificates::{
 };
 pub use cluster::InitCluster;
 pub use codec::{DecodeError, decode, decode_outcome, encode, encode_outcome};
-pub use compat::*;
 pub(crate) use cron::MAX_SCHEDULE_LEAD;
 pub use cron::StartScheduledRun;
 pub use delete::DeleteDeployment;
 pub use delete::{can_remove_left_volumes, has_left_volumes, has_other_user, keep_volumes};
-pub use deployment::ApplyDefinition;
+pub use deployment::ApplyDeployment;
 pub use edge::UpdateEdge;
 pub use file::{DeleteFile, SetFile};
 pub(crate) use generation::binds_added_volumes;
@@ -182,7 +180,7 @@ commands! {
     SetFile(SetFile),
     /// Deletes a secret or config of the cluster.
     DeleteFile(DeleteFile),
-    /// Applies new content in the released form, in a cluster with members from before 0.1.2.
+    /// Applies new content without facts about volumes, as clusters before 0.1.2 have logged it.
     ApplyDeployment(Box<ApplyDeployment>),
     /// Restores the content of an earlier revision.
     RollbackDeployment(RollbackDeployment),
@@ -333,7 +331,7 @@ impl State {
 
     /// Returns the state and the outcome that an apply would have as the next entry of the log.
     #[must_use]
-    pub fn rehearse(&self, apply: &ApplyDefinition, at: Timestamp) -> (State, Outcome) {
+    pub fn rehearse(&self, apply: &ApplyDeployment, at: Timestamp) -> (State, Outcome) {
         self.transact(self.index() + 1, at, &Actor::system(None), |tx| {
             refuse_without_cluster(tx.view())?;
             apply.apply(tx)

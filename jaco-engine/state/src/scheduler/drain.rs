@@ -66,14 +66,6 @@ pub fn remaining_replicas(state: &State, node: NodeId, now: Timestamp) -> Vec<Re
     state.replicas_on(node).filter(waits).map(|r| r.id.clone()).collect()
 }
 
-/// Former name of [`remaining_replicas`].
-#[must_use]
-#[deprecated(since = "0.1.1", note = "renamed to `remaining_replicas`")]
-#[doc(hidden)]
-pub fn left(state: &State, node: NodeId, now: Timestamp) -> Vec<ReplicaId> {
-    remaining_replicas(state, node, now)
-}
-
 /// Returns whether a node will confirm the removal of its replicas, and whether the drain must wait for that.
 fn can_confirm(node: &Node) -> bool {
     match node.condition {

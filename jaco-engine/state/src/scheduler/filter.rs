@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use jaco_model::model::{Node, NodeId, NodeName, NodeStatus, Placement, ServiceDefinition};
 
-pub use super::compat::of_filter::*;
 use super::constraint::{Constraint, Subject, runs_on};
 
 /// The requirements of a service for its nodes.

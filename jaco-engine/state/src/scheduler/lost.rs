@@ -10,7 +10,6 @@ use jaco_model::model::{
     Span, Timestamp,
 };
 
-pub use super::compat::of_lost::*;
 use super::{Readings, pass::Pass};
 use crate::state::JOB_FENCE_DELAY;
 

@@ -39,7 +39,6 @@ pub mod backups;
 mod blocks;
 pub mod check;
 mod clients;
-mod compat;
 pub mod constraint;
 pub mod cron;
 pub mod disposable;
@@ -74,7 +73,6 @@ mod watch;
 mod tests;
 
 pub use affected::touched;
-pub use compat::*;
 pub use eviction::{describe_loss, find_misplacement, stays_on_node};
 pub use input::{count_desired_replicas, may_roll};
 pub use measurements::Readings;

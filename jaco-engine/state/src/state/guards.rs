@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use jaco_model::model::{RouteDefinition, RouteSettings};
+use jaco_model::model::{RouteDefinition, RouteOptions};
 
 /// An address that admits more clients after a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,7 +61,7 @@ pub fn list_weakened_addresses(
 /// Returns whether a route has every login and address list of another one, and no further user.
 /// It does not compare passwords, because equal ones can have different ciphertexts.
 #[must_use]
-pub fn has_guards_of<P, Q>(own: &RouteSettings<P>, other: &RouteSettings<Q>) -> bool {
+pub fn has_guards_of<P, Q>(own: &RouteOptions<P>, other: &RouteOptions<Q>) -> bool {
     let users = &own.basic_auth;
     let has_no_other_user = users.keys().all(|user| other.basic_auth.contains_key(user));
     let has_password = other.basic_auth.is_empty() || (!users.is_empty() && has_no_other_user);

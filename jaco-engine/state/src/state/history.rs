@@ -117,7 +117,6 @@ pub fn has_same_content(one: &StoredRevision, other: &StoredRevision) -> bool {
         translated_with: _,
         commit: _,
         update: _,
-        released: _,
     } = one;
     let has_service = |(name, service): (&ServiceName, &StoredService)| {
         other.services.get(name).is_some_and(|other| {

@@ -7,7 +7,6 @@ mod addresses;
 mod certificates;
 #[cfg(any(test, feature = "testing"))]
 mod compare;
-mod compat;
 mod digest;
 mod edge;
 mod entrances;
@@ -267,6 +266,6 @@ pub struct Remembered {
 }
 
 #[cfg(test)]
-mod released_tests;
-#[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod unreadable_tests;

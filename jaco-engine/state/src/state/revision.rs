@@ -7,8 +7,6 @@ use jaco_model::model::{
     ServiceDefinition, ServiceName, Timestamp, VolumeName, VolumeSpec,
 };
 
-use super::compat::{ReleasedRevision, ReleasedService};
-
 /// A service of a revision: its schedule and the digest of its sealed container document.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredService {
@@ -18,14 +16,13 @@ pub struct StoredService {
     pub container: Digest,
     /// Rises with every `jaco restart`. A replica with a lower value is replaced.
     pub epoch: u64,
-    pub(super) released: ReleasedService,
 }
 
 impl StoredService {
     /// Creates a service that has never been restarted.
     #[must_use]
     pub fn new(schedule: ServiceDefinition, container: Digest) -> Self {
-        Self { schedule, container, epoch: 0, released: ReleasedService::default() }
+        Self { schedule, container, epoch: 0 }
     }
 
     /// Replaces its epoch.
@@ -66,7 +63,6 @@ pub struct StoredRevision {
     /// Digest of the `traefik_config` with which its labels were translated, if it has such routes.
     /// It is not content: an apply that yields the same routes updates it in place.
     pub(crate) translated_with: Option<Digest>,
-    pub(super) released: ReleasedRevision,
 }
 
 /// An update that has failed and was rolled back.
@@ -91,7 +87,6 @@ impl StoredRevision {
         content: RevisionContent,
     ) -> Self {
         let RevisionContent { services, networks, volumes, routes, acme_email } = content;
-        let released = ReleasedRevision::default();
         Self {
             number,
             origin,
@@ -106,7 +101,6 @@ impl StoredRevision {
             update: None,
             undone: None,
             translated_with: None,
-            released,
         }
     }
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use jaco_model::model::{
     CronSchedule, Deployment, DeploymentPhase, DeploymentState, DeploymentStatus, Intent, Mode,
-    Replica, ReplicaState, RevisionOrigin, RolloutPhase, RolloutStatus, ServiceName, ServiceStatus,
+    Replica, ReplicaState, RevisionOrigin, RolloutPhase, RolloutStatus, RouteDefinition,
+    ServiceName, ServiceStatus,
 };
 
 use super::{cron, listeners, replica::shown_state, updates::describe_activity};
@@ -54,7 +55,7 @@ pub(super) fn status(state: &State, row: &Deployment) -> DeploymentStatus {
         routes: revision
             .iter()
             .flat_map(|r| r.routes.iter().cloned())
-            .map(|route| route.hidden().into())
+            .map(RouteDefinition::hidden)
             .collect(),
         created_at: row.created_at,
         updated_at: revision.map_or(row.created_at, |r| r.at),

@@ -19,7 +19,7 @@ pub fn stored_routes(state: &State, domain: &str) -> Option<StoredRoutes> {
     let stored = state.active_routes_of_domain(domain);
     let stored = stored.map(|(deployment, route)| StoredRoute {
         deployment: deployment.clone(),
-        route: route.clone().hidden().into(),
+        route: route.clone().hidden(),
     });
     let routes: Vec<_> = stored.collect();
     let tls = &routes.first()?.route.tls;

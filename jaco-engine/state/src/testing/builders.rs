@@ -8,14 +8,14 @@ use jaco_model::model::{
     Actor, Availability, CertificateSource, ClusterId, ContainerSpec, DeploymentName, Digest,
     Identity, Intent, NetworkName, NetworkSpec, Node, NodeCondition, NodeFacts, NodeId, NodeName,
     NodeStatus, Observation, OperatorToken, Replica, ReplicaId, ReplicaReport, ReplicaState,
-    Report, Role, RouteDefinition, RouteSettings, Sealed, ServiceDefinition, ServiceName, Slot,
+    Report, Role, RouteDefinition, RouteOptions, Sealed, ServiceDefinition, ServiceName, Slot,
     Span, StoredCertificate, Timestamp, UpdateConfig, VolumeName, VolumeRef, VolumeSpec,
 };
 
 use super::CURRENT_VERSION;
 use crate::{
     command::{
-        Action, ApplyDefinition, Command, Envelope, InitCluster, Outcome, Reconcile, UpdateNode,
+        Action, ApplyDeployment, Command, Envelope, InitCluster, Outcome, Reconcile, UpdateNode,
     },
     state::{
         Cluster, InactiveServices, State, StoredService, StoredTraefikConfig, TaskDefinition,
@@ -121,7 +121,7 @@ pub fn schedule(image: &str, replicas: u32) -> ServiceDefinition {
 /// Builds the command that applies a deployment.
 #[derive(Debug, Clone)]
 pub struct Stack {
-    command: ApplyDefinition,
+    command: ApplyDeployment,
 }
 
 impl Stack {
@@ -129,7 +129,7 @@ impl Stack {
     #[must_use]
     pub fn new(deployment: &str) -> Self {
         Self {
-            command: ApplyDefinition {
+            command: ApplyDeployment {
                 deployment: name(deployment),
                 services: BTreeMap::new(),
                 networks: BTreeMap::from([(
@@ -189,7 +189,7 @@ impl Stack {
     }
     /// Sets the options of the route that was added last.
     #[must_use]
-    pub fn options(mut self, options: RouteSettings) -> Self {
+    pub fn options(mut self, options: RouteOptions) -> Self {
         if let Some(route) = self.command.routes.last_mut() {
             route.options = options;
         }
@@ -197,7 +197,7 @@ impl Stack {
     }
     /// Returns the command, for changes that the other methods do not support.
     #[must_use]
-    pub fn command(self) -> ApplyDefinition {
+    pub fn command(self) -> ApplyDeployment {
         self.command
     }
 }

@@ -14,7 +14,7 @@ use super::CURRENT_VERSION;
 use crate::{
     assignment,
     command::{
-        Action, ApplyDefinition, Command, Envelope, InitCluster, Outcome, Reconcile, RemoveNode,
+        Action, ApplyDeployment, Command, Envelope, InitCluster, Outcome, Reconcile, RemoveNode,
         RolloutEnd, SetAvailability, UpdateNode,
     },
     restore::{RestoredHost, begin_incarnation},
@@ -46,14 +46,6 @@ pub fn sidecar_of(main: &str) -> ServiceDefinition {
         update: UpdateConfig::default_for(true),
         ..service(1)
     }
-}
-
-/// Former name of [`sidecar_of`].
-#[must_use]
-#[deprecated(since = "0.1.1", note = "renamed to `sidecar_of`")]
-#[doc(hidden)]
-pub fn companion(main: &str) -> ServiceDefinition {
-    sidecar_of(main)
 }
 
 /// Returns the schedule of a service with one volume.
@@ -238,7 +230,7 @@ impl World {
             let schedule = ServiceDefinition { image: (*content).to_owned(), ..schedule.clone() };
             (name(service), (schedule, Digest::of(content.as_bytes())))
         });
-        let apply = ApplyDefinition {
+        let apply = ApplyDeployment {
             deployment: name(deployment),
             services: contents.collect(),
             networks: BTreeMap::new(),

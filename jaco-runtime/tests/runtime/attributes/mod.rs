@@ -12,7 +12,7 @@ mod rows;
 use std::{collections::BTreeSet, path::Path, process::Command, sync::Arc};
 
 use jaco_manifest::{Source, Treatment, check, render, supported};
-use jaco_model::model::{AssignedNetwork, Assignment, ManifestDocument, ReplicaId};
+use jaco_model::model::{AssignedNetwork, Assignment, DeploymentDefinition, ReplicaId};
 use jaco_runtime::{
     ContainerRuntime, DockerRuntime,
     container::{ContainerRequest, RuntimeError},
@@ -23,7 +23,7 @@ use rows::{Cannot, Row, rows};
 use serde_json::Value;
 
 /// Returns the document of a row: a service with its lines and the label that allows privileged attributes.
-fn document(row: &Row) -> ManifestDocument {
+fn document(row: &Row) -> DeploymentDefinition {
     let indented = |text: &str| text.lines().map(|l| format!("    {l}\n")).collect::<String>();
     let main_service = row.main_service.map_or_else(String::new, |main_service| {
         let image = docker::IMAGE;
@@ -144,7 +144,7 @@ async fn show(engine: &DockerRuntime, row: &Row, number: usize) -> Vec<String> {
 /// Creates and starts the main container, if there is one.
 async fn start_main_container(
     engine: &DockerRuntime,
-    document: &ManifestDocument,
+    document: &DeploymentDefinition,
     id: &ReplicaId,
 ) -> Result<Option<String>, RuntimeError> {
     let id = ReplicaId { service: "lead".parse().unwrap(), ..id.clone() };
@@ -193,7 +193,7 @@ async fn show_container(
 /// Creates the networks and volumes and returns the request for the container.
 async fn prepare(
     engine: &DockerRuntime,
-    document: &ManifestDocument,
+    document: &DeploymentDefinition,
     id: &ReplicaId,
 ) -> Result<ContainerRequest, RuntimeError> {
     let (_, container) = &document.services[&id.service];

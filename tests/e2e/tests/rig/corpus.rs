@@ -13,7 +13,7 @@ use std::{
 use jaco_e2e::{Bench, Outcome};
 use jaco_harness::Stack;
 use jaco_manifest::{FileProblem, Files, ManifestFile, Resolved, Source, resolve};
-use jaco_model::model::{ContainerSpec, Healthcheck, Hook, ManifestDocument, Mode, Protocol};
+use jaco_model::model::{ContainerSpec, DeploymentDefinition, Healthcheck, Hook, Mode, Protocol};
 use serde_json::Value;
 
 /// Maximum number of deployments that run at the same time.
@@ -28,7 +28,7 @@ const REMOVED_KEYS: [&str; 8] =
 struct PreparedManifest {
     name: String,
     directory: PathBuf,
-    document: ManifestDocument,
+    document: DeploymentDefinition,
 }
 
 pub(crate) fn forty_manifests_run(bench: &mut Bench) -> Outcome {
@@ -252,7 +252,7 @@ fn batches(all: Vec<PreparedManifest>) -> Vec<Vec<PreparedManifest>> {
     batches.into_iter().map(|(_, batch)| batch).collect()
 }
 
-fn claims(document: &ManifestDocument) -> BTreeSet<String> {
+fn claims(document: &DeploymentDefinition) -> BTreeSet<String> {
     let ports = document.services.values().flat_map(|(schedule, _)| &schedule.ports);
     let port = |p: &jaco_model::model::PublishedPort| {
         let protocol = if p.protocol == Protocol::Tcp { "tcp" } else { "udp" };

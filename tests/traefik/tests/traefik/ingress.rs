@@ -10,7 +10,7 @@ use jaco_ingress::{
         Upstream,
     },
 };
-use jaco_manifest::{Diagnostic, ResolveOptions, Severity, Source, typed};
+use jaco_manifest::{Diagnostic, ResolveOptions, Severity, Source};
 use jaco_model::model::{
     Password, PasswordScheme, ReplicaId, RouteDefinition, ServiceName, Slot, TlsMode,
 };
@@ -41,7 +41,7 @@ pub(crate) fn translate(set: &LabelSet) -> Result<Vec<ManifestRoute>, String> {
 
     let sent = Source { text: resolved.compose, ..compose };
     let setting = options.traefik_config.as_deref();
-    let (checked, _) = typed::read_storage(&jaco, &sent, setting).map_err(to_reason)?;
+    let (checked, _) = jaco_manifest::read_storage(&jaco, &sent, setting).map_err(to_reason)?;
 
     let mut routes = checked.document.routes;
     for route in routes.iter_mut().filter(|route| route.options.port_from_image) {

@@ -47,8 +47,8 @@ use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         DeploymentState, DeploymentStatus, Health, Hidden, MemberStatus, NodeId, NodeStatus,
-        RaftRole, Reason, ReplicaState, ReplicaStatus, RolloutPhase, RolloutStatus, RouteOptions,
-        RouteSpec, ServiceStatus, Timestamp, TlsMode,
+        RaftRole, Reason, ReplicaState, ReplicaStatus, RolloutPhase, RolloutStatus,
+        RouteDefinition, ServiceStatus, Timestamp,
     },
 };
 
@@ -173,18 +173,7 @@ fn shop() -> FakeCluster {
             phase: RolloutPhase::Completed,
             reason: None,
         }),
-        routes: vec![RouteSpec {
-            domain: "shop.example".into(),
-            path: "/".into(),
-            service: "web".parse().unwrap(),
-            port: 8080,
-            tls: TlsMode::Auto,
-            options: RouteOptions {
-                strip_path: true,
-                basic_auth: [("ann".to_owned(), Hidden)].into(),
-                ..RouteOptions::default()
-            },
-        }],
+        routes: vec![guarded_route()],
         created_at: ago(80_000),
         updated_at: ago(3_700),
     });
@@ -423,4 +412,11 @@ fn a_reader_that_leaves_is_no_error() {
         let _ = out.fail(&error);
     }
     assert_eq!(stderr.text(), "");
+}
+
+fn guarded_route() -> RouteDefinition<Hidden> {
+    let mut route = RouteDefinition::new("shop.example", "/", "web".parse().unwrap(), 8080);
+    route.options.strip_path = true;
+    route.options.basic_auth.insert("ann".to_owned(), Hidden);
+    route
 }

@@ -1,7 +1,7 @@
 //! Tests the options of a Traefik that is in the compose file.
 
 use jaco_manifest::{FileProblem, Files, ManifestFile, render, resolve};
-use jaco_model::model::{RouteDefinition, Span};
+use jaco_model::model::Span;
 
 use super::{HOST, ON, describe, file, lan, list_routes, service};
 use crate::support::{Memory, assert_error, assert_warning, compose, jaco, resolved};
@@ -177,7 +177,7 @@ fn the_default_rule_gives_a_service_its_domain() {
 fn traefiks_timeout_becomes_that_of_the_routes() {
     let proxy = with_flags(&["--serversTransport.forwardingTimeouts.responseHeaderTimeout=90"]);
     let route = resolved(ON, &file(&[proxy, service("web", HOST)]), &()).document.routes.remove(0);
-    assert_eq!(RouteDefinition::try_from(route).unwrap().options.timeout, Some(Span::secs(90)));
+    assert_eq!(route.options.timeout, Some(Span::secs(90)));
 }
 
 /// Files in memory whose directories can be listed.

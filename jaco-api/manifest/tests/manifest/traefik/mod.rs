@@ -7,7 +7,6 @@ mod priorities;
 mod setting;
 
 use jaco_manifest::Resolved;
-use jaco_model::model::RouteDefinition;
 
 use proptest::prelude::*;
 
@@ -50,7 +49,6 @@ fn lan() -> &'static str {
 fn describe(resolved: &Resolved) -> Vec<String> {
     let mut lines = Vec::new();
     for route in &resolved.document.routes {
-        let route = RouteDefinition::try_from(route.clone()).unwrap();
         let options = &route.options;
         let mut line = format!("{} {}", route.url(), route.service);
         for (name, is_set) in [
@@ -94,9 +92,7 @@ fn assert_routes(labels: &str, expected: &[&str]) {
     // jaco.yaml has no key for a port that the image may lower.
     let mut translated = resolved(ON, &labelled(labels, ""), &()).document.routes;
     for route in &mut translated {
-        let mut definition = RouteDefinition::try_from(route.clone()).unwrap();
-        definition.options.port_from_image = false;
-        *route = definition.into();
+        route.options.port_from_image = false;
     }
     assert_eq!(translated, written.document.routes, "{labels}");
 }
@@ -133,12 +129,7 @@ fn rules_entry_points_and_services_are_translated() {
         .replace(".http.", ".tcp.");
     assert_warning(ON, &tcp, "its image's ports do not count");
     assert_eq!(
-        RouteDefinition::try_from(resolved(ON, &tcp, &()).document.routes[0].clone())
-            .unwrap()
-            .options
-            .passthrough
-            .unwrap()
-            .port,
+        resolved(ON, &tcp, &()).document.routes[0].clone().options.passthrough.unwrap().port,
         80
     );
 }
@@ -346,7 +337,6 @@ fn a_router_that_may_have_had_tls_gets_it() {
 fn the_image_decides_the_port_unless_a_label_names_it() {
     let find = |text: &str| {
         let route = resolved(ON, text, &()).document.routes.remove(0);
-        let route = RouteDefinition::try_from(route).unwrap();
         (route.port, route.options.port_from_image)
     };
     let named = format!("{HOST}; services.s.loadbalancer.server.port=81");

@@ -1,8 +1,7 @@
 //! Tests the cluster's setting `traefik_config`, which describes a Traefik in another project.
 
 use jaco_manifest::{
-    ResolveOptions, render, resolve_with,
-    typed::{check_traefik_config, mask_traefik_config},
+    ResolveOptions, check_traefik_config, mask_traefik_config, render, resolve_with,
 };
 
 use super::{HASH, HOST, ON, describe, file, service};

@@ -1,12 +1,12 @@
 //! The events of the audit log.
 
-mod compat;
+mod stored;
 mod types;
 
 use std::collections::BTreeMap;
 
-pub use compat::AuditClassifier;
 use serde::{Deserialize, Serialize};
+pub use stored::AuditClassifier;
 pub use types::{AuditKind, AuditType, UnknownAuditKind};
 
 use super::{Actor, Timestamp};

@@ -165,7 +165,7 @@ audit_types! {
         /// The mesh key of a node changed.
         MeshKeyRotated = "mesh_key_rotated",
     }
-    // Each of these also has a row in `compat.rs` and in `docs/audit.md`.
+    // Each of these also has a row in `stored.rs` and in `docs/audit.md`.
     narrow {
         /// A node stopped taking new replicas.
         NodeCordon = "node_cordon",

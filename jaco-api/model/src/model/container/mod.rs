@@ -4,13 +4,13 @@
 //! The serialized form omits fields with their default value, so that a new field does not change the
 //! digest of existing documents.
 
-mod compat;
+mod stored;
 
 use std::{collections::BTreeMap, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
-pub use self::compat::{ContainerLabels, UnreadableLabel};
+pub use self::stored::{ContainerLabels, UnreadableLabel};
 use super::{
     BlockIo, CgroupMode, Device, DeviceRequest, Digest, FileMount, Hook, HostNamespace, IpcMode,
     Mount, NetworkName, Sharing, Span,

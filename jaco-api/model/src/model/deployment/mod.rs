@@ -1,6 +1,6 @@
 //! Deployments, their revisions and rollouts.
 
-pub(super) mod compat;
+mod stored;
 
 use std::{collections::BTreeMap, fmt};
 

@@ -1,4 +1,4 @@
-//! A route with a field for each of its options. The manifest, the state and the ingress of a node use this form.
+//! A route with a field for each of its options.
 
 use std::{collections::BTreeMap, convert::Infallible};
 
@@ -12,21 +12,6 @@ use super::{
 use crate::model::{Domain, Sealed, ServiceName, Span, container::is_default};
 
 /// A route: requests for a domain and path go to a service.
-///
-/// Manifests and responses contain routes as [`RouteSpec`](crate::model::RouteSpec), which has no fields for the newer
-/// options. Convert one to read or change them:
-///
-/// ```
-/// # use jaco_model::model::{Hidden, RouteDefinition, RouteSpec};
-/// # let spec: RouteSpec<Hidden> = serde_json::from_str(
-/// #     r#"{"domain": "shop.example", "path": "/", "service": "web", "port": 80, "tls": "auto",
-/// #         "auth": {"service": "sso", "port": 9091, "path": "/verify"}}"#,
-/// # )?;
-/// let mut route = RouteDefinition::try_from(spec)?;
-/// route.options.headers = Default::default();
-/// assert!(route.options.auth.is_some());
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RouteDefinition<P = Sealed> {
@@ -42,7 +27,7 @@ pub struct RouteDefinition<P = Sealed> {
     pub tls: TlsMode,
     /// Its options.
     #[serde(flatten)]
-    pub options: RouteSettings<P>,
+    pub options: RouteOptions<P>,
 }
 
 impl<P> RouteDefinition<P> {
@@ -55,7 +40,7 @@ impl<P> RouteDefinition<P> {
             service,
             port,
             tls: TlsMode::Auto,
-            options: RouteSettings::default(),
+            options: RouteOptions::default(),
         }
     }
 
@@ -67,7 +52,7 @@ impl<P> RouteDefinition<P> {
 
     /// Replaces its options.
     #[must_use]
-    pub fn with_options(self, options: RouteSettings<P>) -> Self {
+    pub fn with_options(self, options: RouteOptions<P>) -> Self {
         Self { options, ..self }
     }
 
@@ -80,7 +65,11 @@ impl<P> RouteDefinition<P> {
     /// Returns the route's URL without a final slash. A route for every domain has the host `*`.
     #[must_use]
     pub fn url(&self) -> String {
-        format_url(self.has_https(), &self.tls, &self.domain, &self.path)
+        // Plain HTTP works before an import, and redirects afterwards.
+        let is_secured = self.has_https() && !needs_import(&self.tls, &self.domain);
+        let scheme = if is_secured { "https" } else { "http" };
+        let host = if self.domain.is_empty() { "*" } else { &self.domain };
+        format!("{scheme}://{host}{}", self.path.trim_end_matches('/'))
     }
 
     /// Converts the passwords of the route. `convert` gets each user with the password.
@@ -92,7 +81,7 @@ impl<P> RouteDefinition<P> {
         convert: impl FnMut(&str, P) -> Result<Q, E>,
     ) -> Result<RouteDefinition<Q>, E> {
         let Self { domain, path, service, port, tls, options } = self;
-        let options = RouteSettings {
+        let options = RouteOptions {
             basic_auth: convert_passwords(options.basic_auth, convert)?,
             strip_path: options.strip_path,
             redirect_to: options.redirect_to,
@@ -132,7 +121,7 @@ impl<P> RouteDefinition<P> {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, bound(deserialize = "P: Deserialize<'de>"))]
 #[non_exhaustive]
-pub struct RouteSettings<P = Sealed> {
+pub struct RouteOptions<P = Sealed> {
     /// Removes the path of the route from the request before forwarding it.
     #[serde(skip_serializing_if = "is_default")]
     pub strip_path: bool,
@@ -154,6 +143,31 @@ pub struct RouteSettings<P = Sealed> {
     /// Forwards the domain's TLS connections without decrypting them. The route's own TLS mode is then off.
     #[serde(skip_serializing_if = "is_default")]
     pub passthrough: Option<TlsPassthrough>,
+    /// Sends a request at regular times, so that an outage is noticed without clients.
+    #[serde(skip_serializing_if = "is_default")]
+    pub check: Option<RouteCheck>,
+    /// Compares paths with this text character by character, instead of by whole segments. It is
+    /// the route's path as it was written, with its final slash. The path `/` never has it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub literal_path: Option<String>,
+    /// Connects to the service with TLS and HTTP/1.1, without verifying its certificate. A manifest
+    /// writes this as `protocol: https`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub upstream_tls: bool,
+    /// Responds to CORS preflight requests, and adds the CORS headers to other responses.
+    #[serde(skip_serializing_if = "is_default")]
+    pub cors: Option<CorsPolicy>,
+    /// The URL or path to which a client is redirected if the service of `auth` responds with 401.
+    /// `{url}` stands for the encoded URL of the request.
+    #[serde(skip_serializing_if = "is_default")]
+    pub login_url: Option<String>,
+    /// Forwards the `Authorization` header of `basic_auth` to the service.
+    #[serde(skip_serializing_if = "is_default")]
+    pub forward_password: bool,
+    /// The lowest TCP port that the image exposes replaces `port` if it is lower, or if `port` is 0.
+    /// An apply resolves and clears this option.
+    #[serde(skip_serializing_if = "is_default")]
+    pub port_from_image: bool,
     /// Timeout from the last byte of the request to the head of the response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Span>,
@@ -181,31 +195,6 @@ pub struct RouteSettings<P = Sealed> {
     /// The protocol between the ingress and the service.
     #[serde(skip_serializing_if = "is_default")]
     pub protocol: RouteProtocol,
-    /// Sends a request at regular times, so that an outage is noticed without clients.
-    #[serde(skip_serializing_if = "is_default")]
-    pub check: Option<RouteCheck>,
-    /// Compares paths with this text character by character, instead of by whole segments. It is
-    /// the route's path as it was written, with its final slash. The path `/` never has it.
-    #[serde(skip_serializing_if = "is_default")]
-    pub literal_path: Option<String>,
-    /// Connects to the service with TLS and HTTP/1.1, without verifying its certificate. A manifest
-    /// writes this as `protocol: https`.
-    #[serde(skip_serializing_if = "is_default")]
-    pub upstream_tls: bool,
-    /// Responds to CORS preflight requests, and adds the CORS headers to other responses.
-    #[serde(skip_serializing_if = "is_default")]
-    pub cors: Option<CorsPolicy>,
-    /// The URL or path to which a client is redirected if the service of `auth` responds with 401.
-    /// `{url}` stands for the encoded URL of the request.
-    #[serde(skip_serializing_if = "is_default")]
-    pub login_url: Option<String>,
-    /// Forwards the `Authorization` header of `basic_auth` to the service.
-    #[serde(skip_serializing_if = "is_default")]
-    pub forward_password: bool,
-    /// The lowest TCP port that the image exposes replaces `port` if it is lower, or if `port` is 0.
-    /// An apply resolves and clears this option.
-    #[serde(skip_serializing_if = "is_default")]
-    pub port_from_image: bool,
 }
 
 /// A request that the cluster sends through a route at regular times.
@@ -236,7 +225,7 @@ impl RouteCheck {
 }
 
 // A derived implementation would require `P: Default`.
-impl<P> Default for RouteSettings<P> {
+impl<P> Default for RouteOptions<P> {
     fn default() -> Self {
         Self {
             strip_path: false,
@@ -271,14 +260,7 @@ pub(super) fn needs_import(tls: &TlsMode, domain: &str) -> bool {
     *tls == TlsMode::Auto && domain.parse().is_ok_and(|domain: Domain| domain.is_private())
 }
 
-pub(super) fn format_url(has_https: bool, tls: &TlsMode, domain: &str, path: &str) -> String {
-    // Plain HTTP works before an import, and redirects afterwards.
-    let scheme = if has_https && !needs_import(tls, domain) { "https" } else { "http" };
-    let host = if domain.is_empty() { "*" } else { domain };
-    format!("{scheme}://{host}{}", path.trim_end_matches('/'))
-}
-
-pub(super) fn convert_passwords<P, Q, E>(
+fn convert_passwords<P, Q, E>(
     passwords: BTreeMap<String, P>,
     mut convert: impl FnMut(&str, P) -> Result<Q, E>,
 ) -> Result<BTreeMap<String, Q>, E> {

@@ -1,7 +1,7 @@
 //! Describes the guards of a route for people. Every view uses these words, which are the keys of
 //! jaco.yaml. They name users, but never a password or its hash.
 
-use super::definition::{RouteDefinition, RouteSettings, needs_import};
+use super::definition::{RouteDefinition, RouteOptions, needs_import};
 
 /// The number of users, addresses or paths that a description names.
 const MAX_NAMES: usize = 5;
@@ -28,7 +28,7 @@ impl<P> RouteDefinition<P> {
     }
 }
 
-impl<P> RouteSettings<P> {
+impl<P> RouteOptions<P> {
     /// Describes each option that can refuse a request, and the exceptions from them.
     #[must_use]
     #[doc(hidden)]

@@ -4,10 +4,10 @@
 //! [`Sealed`](super::Sealed) (encrypted) in the replicated state, [`Hidden`] in responses. So the compiler ensures that the raft
 //! log, snapshots and responses never contain a password in plain text.
 
-pub(super) mod compat;
 pub(super) mod cors;
 pub(super) mod definition;
 mod guards;
+mod stored;
 #[cfg(test)]
 mod tests;
 

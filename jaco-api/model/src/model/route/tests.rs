@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    model::{HeaderRules, Hidden, Password, RouteDefinition, RouteOptions, RouteSpec, TlsMode},
+    model::{HeaderRules, Hidden, Password, RouteDefinition, RouteOptions, TlsMode},
     pb,
 };
 
@@ -24,8 +24,14 @@ const COMPLETE: &str = concat!(
     r#""allow":["192.0.2.0/24"],"deny":["192.0.2.1/32"],"compress":true,"protocol":"h2c"}"#,
 );
 
-fn route(options: RouteOptions<Password>) -> RouteSpec<Password> {
-    RouteSpec {
+/// The options that 0.1.3 has added.
+const NEWER_OPTIONS: &str = concat!(
+    r#""check":{"path":"/up","interval":SPAN},"literal_path":"/a/","upstream_tls":true,"#,
+    r#""cors":{"origins":["*"]},"login_url":"/in","forward_password":true,"port_from_image":true"#,
+);
+
+fn route(options: RouteOptions<Password>) -> RouteDefinition<Password> {
+    RouteDefinition {
         domain: "shop.example".to_owned(),
         path: "/".to_owned(),
         service: "web".parse().unwrap(),
@@ -43,7 +49,7 @@ fn a_route_without_options_is_written_without_them() {
         text,
         r#"{"domain":"shop.example","path":"/","service":"web","port":80,"tls":"off"}"#
     );
-    assert_eq!(serde_json::from_str::<RouteSpec<Password>>(&text).unwrap(), plain);
+    assert_eq!(serde_json::from_str::<RouteDefinition<Password>>(&text).unwrap(), plain);
 }
 
 #[test]
@@ -55,68 +61,56 @@ fn passwords_are_not_shown() {
     assert!(hidden.options.strip_path);
     let text = serde_json::to_string(&hidden).unwrap();
     assert!(text.contains(r#""basic_auth":{"ann":"•••"}"#), "{text}");
-    assert_eq!(serde_json::from_str::<RouteSpec<Hidden>>(&text).unwrap(), hidden);
+    assert_eq!(serde_json::from_str::<RouteDefinition<Hidden>>(&text).unwrap(), hidden);
 }
 
 #[test]
 fn extras_are_ordinary_fields_in_json_and_protobuf() {
     let json = GUARDED;
-    let route: RouteSpec<Hidden> = serde_json::from_str(json).unwrap();
-    let definition = RouteDefinition::try_from(route.clone()).unwrap();
-    assert_eq!(definition.options.auth.unwrap().service.as_str(), "sso");
+    let route: RouteDefinition<Hidden> = serde_json::from_str(json).unwrap();
+    assert_eq!(route.options.auth.as_ref().unwrap().service.as_str(), "sso");
     assert_eq!(serde_json::to_string(&route).unwrap(), json);
     let message = pb::Route::from(route.clone());
     assert_eq!(message.options.clone().unwrap().request_headers.unwrap().remove, ["x"]);
-    assert_eq!(RouteSpec::try_from(message).unwrap(), route);
+    assert_eq!(RouteDefinition::try_from(message).unwrap(), route);
 }
 
 #[test]
-fn both_forms_of_a_route_are_stored_as_the_same_bytes() {
+fn every_form_of_a_route_has_the_bytes_of_0_1_3() {
     let span = serde_json::to_string(&crate::model::Span::secs(1)).unwrap();
-    let json = COMPLETE.replace("SPAN", &span);
-    let spec: RouteSpec<Password> = serde_json::from_str(&json).unwrap();
-    let definition: RouteDefinition<Password> = serde_json::from_str(&json).unwrap();
+    let complete = COMPLETE.replace("SPAN", &span).replace(r#""basic_auth":{"ann":"secret"},"#, "");
+    let newer = NEWER_OPTIONS.replace("SPAN", &span);
+    let stored = complete.replace(r#""h2c""#, &format!(r#""h2c",{newer}"#));
+    let shown = complete.replace(r#""timeout""#, &format!(r#"{newer},"timeout""#));
 
-    assert_eq!(serde_json::to_string(&spec).unwrap(), json);
-    assert_eq!(serde_json::to_string(&definition).unwrap(), json);
-    assert_eq!(RouteDefinition::try_from(spec.clone()).unwrap(), definition);
-    assert_eq!(RouteSpec::from(definition), spec);
+    let route: RouteDefinition = serde_json::from_str(&stored).unwrap();
+    assert_eq!(serde_json::to_string(&route.to_stored()).unwrap(), stored);
+    assert_eq!(serde_json::to_string(&route).unwrap(), shown);
+
+    let extras = &shown[shown.find(r#""auth""#).unwrap()..shown.find(r#","timeout""#).unwrap()];
+    let message = pb::Route::from(route.clone().hidden());
+    assert_eq!(message.options.clone().unwrap().extras, Some(format!("{{{extras}}}")));
+    assert_eq!(RouteDefinition::try_from(message).unwrap(), route.hidden());
 }
 
 #[test]
 fn changing_the_header_rules_keeps_the_guard() {
-    let spec: RouteSpec<Hidden> = serde_json::from_str(GUARDED).unwrap();
-    let mut route = RouteDefinition::try_from(spec).unwrap();
+    let mut route: RouteDefinition<Hidden> = serde_json::from_str(GUARDED).unwrap();
     assert_eq!(route.options.headers.request.remove, ["x"]);
 
-    route.options.headers.request.remove.clear();
-    assert!(route.options.auth.is_some());
-
     route.options.headers = HeaderRules::default();
-    let sent = pb::Route::from(RouteSpec::from(route));
-    let received = RouteDefinition::try_from(RouteSpec::try_from(sent).unwrap()).unwrap();
+    let received = RouteDefinition::try_from(pb::Route::from(route)).unwrap();
     assert_eq!(received.options.auth.unwrap().service.as_str(), "sso");
 }
 
 #[test]
 fn unreadable_options_never_mean_no_authentication() {
     for damaged in [r#"{"auth":{"service":"sso""#, r#"{"auth":{"service":"sso"}}"#, ""] {
-        let mut spec: RouteSpec<Hidden> = serde_json::from_str(GUARDED).unwrap();
-        spec.options.headers.request.remove = vec![format!(":extras {damaged}")];
+        let route: RouteDefinition<Hidden> = serde_json::from_str(GUARDED).unwrap();
+        let mut message = pb::Route::from(route);
+        message.options.as_mut().unwrap().extras = Some(damaged.to_owned());
 
-        let error = RouteDefinition::try_from(spec.clone()).unwrap_err();
-        assert!(error.to_string().contains("http://a.test cannot be read"), "{error}");
-
-        // Released functions cannot return the error, so they close the route.
-        #[expect(deprecated, reason = "released programs call it")]
-        let read = spec.options.extras().auth;
-        let json = serde_json::to_string(&spec).unwrap();
-        let stored = serde_json::from_str::<RouteDefinition<Hidden>>(&json).unwrap();
-        let received = RouteSpec::try_from(pb::Route::from(spec)).unwrap();
-        let received = RouteDefinition::try_from(received).unwrap();
-        for auth in [read, stored.options.auth, received.options.auth] {
-            assert_eq!(auth.unwrap().port, 0, "{damaged}");
-        }
+        assert!(RouteDefinition::try_from(message).is_err(), "{damaged}");
     }
 }
 
@@ -124,7 +118,6 @@ fn unreadable_options_never_mean_no_authentication() {
 fn a_stored_route_with_an_unreadable_guard_is_an_error() {
     let json = GUARDED.replace(r#""port":1,"#, r#""port":"one","#);
     assert!(serde_json::from_str::<RouteDefinition<Hidden>>(&json).is_err());
-    assert!(serde_json::from_str::<RouteSpec<Hidden>>(&json).is_err());
 }
 
 #[test]
@@ -135,13 +128,13 @@ fn the_options_of_other_proxies_survive_protobuf_as_fields_that_0_1_2_skips() {
            "forward_password":true,"port_from_image":true"#,
     );
     let route: RouteDefinition<Hidden> = serde_json::from_str(&json).unwrap();
-    let message = pb::Route::from(RouteSpec::from(route.clone()));
+    let message = pb::Route::from(route.clone());
 
     // That release refuses an unknown protocol, and ignores unknown keys of the extras.
     let options = message.options.clone().unwrap();
     assert_eq!(options.protocol(), pb::RouteProtocol::Unspecified);
     assert!(options.extras.unwrap().contains(r#""upstream_tls":true"#));
-    assert_eq!(RouteDefinition::try_from(RouteSpec::try_from(message).unwrap()).unwrap(), route);
+    assert_eq!(RouteDefinition::try_from(message).unwrap(), route);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The schedule of a service, with a field for each of its properties. The manifest, the state and the scheduler use this form.
+//! The schedule of a service, with a field for each of its properties.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     BoundPort, DependencyCondition, EndpointMode, Mode, Placement, PublishedPort, RestartCondition,
-    RestartPolicy, UpdateConfig, UpdateOrder, compat::UnreadableSettings, storage::ServiceStorage,
+    RestartPolicy, UpdateConfig, UpdateOrder, storage::ServiceStorage, stored::UnreadableSettings,
 };
 use crate::model::{
     AnonymousPolicies, CopyPolicy, CronSchedule, Digest, FileId, NetworkName, NodeName, Replica,
@@ -21,7 +21,7 @@ const MAX_RUN_ATTEMPTS: u32 = 3;
 /// A change here never restarts a container; a change of the
 /// [`ContainerSpec`](crate::model::ContainerSpec) always does.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-// The derived code becomes two functions, which the traits in `compat.rs` call.
+// The derived code becomes two functions, which the traits in `stored.rs` call.
 #[serde(remote = "Self")]
 pub struct ServiceDefinition {
     /// The image, for display.
@@ -116,7 +116,7 @@ pub struct ServiceDefinition {
     #[serde(default, skip_serializing_if = "is_default")]
     pub updates: UpdateRules,
 
-    // Earlier releases read the following fields from reserved labels, so `compat.rs` stores them there. A new field goes above.
+    // Earlier releases read the following fields from reserved labels, so `stored.rs` stores them there. A new field goes above.
     /// The facts about its mounts that the state machine and the scheduler need.
     #[serde(skip)]
     pub storage: ServiceStorage,
@@ -254,14 +254,20 @@ impl ServiceDefinition {
     /// Lists the networks on which it has a virtual address. Jobs, services with a schedule and services with
     /// `endpoint_mode: dnsrr` have none.
     pub fn virtual_networks(&self) -> impl Iterator<Item = &NetworkName> {
-        let has_address = has_virtual_address(self.endpoint, self.mode, self.cron.as_ref());
+        let has_address =
+            self.endpoint == EndpointMode::Vip && self.mode == Mode::Service && self.cron.is_none();
         self.own_networks().filter(move |_| has_address)
     }
 
     /// Returns the rollout options for a revision of this origin.
     #[must_use]
     pub fn update_for(&self, origin: RevisionOrigin) -> &UpdateConfig {
-        select_update(origin, &self.update, self.rollback.as_ref())
+        match origin {
+            RevisionOrigin::Rollback(_) | RevisionOrigin::AutoRollback(_) => {
+                self.rollback.as_ref().unwrap_or(&self.update)
+            }
+            RevisionOrigin::Apply | RevisionOrigin::Scale => &self.update,
+        }
     }
 
     /// Returns whether a rollout keeps a replica and raises its generation, which holds for stop-first and global
@@ -297,24 +303,5 @@ impl ServiceDefinition {
             (Mode::Service, true, parallelism) => desired.saturating_sub(parallelism),
             (Mode::Service, false, _) => desired,
         }
-    }
-}
-
-pub(super) fn has_virtual_address(
-    endpoint: EndpointMode,
-    mode: Mode,
-    cron: Option<&CronSchedule>,
-) -> bool {
-    endpoint == EndpointMode::Vip && mode == Mode::Service && cron.is_none()
-}
-
-pub(super) fn select_update<'a>(
-    origin: RevisionOrigin,
-    update: &'a UpdateConfig,
-    rollback: Option<&'a UpdateConfig>,
-) -> &'a UpdateConfig {
-    match origin {
-        RevisionOrigin::Rollback(_) | RevisionOrigin::AutoRollback(_) => rollback.unwrap_or(update),
-        RevisionOrigin::Apply | RevisionOrigin::Scale => update,
     }
 }

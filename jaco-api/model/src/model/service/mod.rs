@@ -1,8 +1,8 @@
 //! The part of a service that the scheduler uses. It contains no secrets and is stored unencrypted.
 
-pub(super) mod compat;
 pub(super) mod definition;
 pub(super) mod storage;
+pub(super) mod stored;
 #[cfg(test)]
 mod tests;
 

@@ -1,11 +1,15 @@
 use std::collections::BTreeMap;
 
-use crate::model::{
-    CopyConsistency, Digest, ServiceDefinition, ServiceSchedule, Span, StorageAccess,
-};
+use serde_json::{Value, json};
 
-/// Returns a schedule with one of each reserved label, as 0.1.2 writes them.
-fn released_schedule() -> ServiceSchedule {
+use crate::model::{CopyConsistency, Digest, ServiceDefinition, Span, StorageAccess};
+
+fn read(stored: &Value) -> ServiceDefinition {
+    serde_json::from_value(stored.clone()).unwrap()
+}
+
+/// Returns a stored schedule with one of each reserved label, as 0.1.2 writes them.
+fn stored_schedule() -> Value {
     let digest = Digest::of(b"content").to_string();
     let minute = serde_json::to_string(&Span::secs(60)).unwrap();
     let policy = format!(r#"{{"consistency":"stop","copy":{minute}}}"#);
@@ -31,21 +35,21 @@ fn released_schedule() -> ServiceSchedule {
         ("jaco.io/nodes-with./nowhere", ""),
     ];
     let mut schedule = with_labels(&labels);
-    schedule.volumes = vec!["data".to_owned(), "share".to_owned()];
+    schedule["volumes"] = json!(["data", "share"]);
     schedule
 }
 
-fn with_labels(labels: &[(&str, &str)]) -> ServiceSchedule {
-    let mut schedule = ServiceSchedule::from(ServiceDefinition::new("postgres"));
+fn with_labels(labels: &[(&str, &str)]) -> Value {
+    let mut schedule = json!(ServiceDefinition::new("postgres"));
     for (label, value) in labels {
-        schedule.service_labels.insert((*label).to_owned(), (*value).to_owned());
+        schedule["service_labels"][label] = json!(value);
     }
     schedule
 }
 
 #[test]
 fn reserved_labels_become_fields() {
-    let service = ServiceDefinition::from(released_schedule());
+    let service = read(&stored_schedule());
 
     assert_eq!(Vec::from_iter(service.labels.keys()), ["jaco.io/singleton", "team"]);
     assert_eq!(service.unreadable.iter().count(), 0);
@@ -68,38 +72,20 @@ fn reserved_labels_become_fields() {
 }
 
 #[test]
-fn both_forms_of_a_schedule_are_stored_as_the_same_bytes() {
-    for schedule in [released_schedule(), with_labels(&[])] {
-        let json = serde_json::to_string(&schedule).unwrap();
-        let service: ServiceDefinition = serde_json::from_str(&json).unwrap();
-
-        assert_eq!(serde_json::to_string(&service).unwrap(), json);
-        assert_eq!(ServiceDefinition::from(schedule.clone()), service);
-        assert_eq!(ServiceSchedule::from(service), schedule);
+fn a_schedule_is_stored_as_it_was_read() {
+    for schedule in [stored_schedule(), with_labels(&[])] {
+        assert_eq!(json!(read(&schedule)), schedule);
     }
 }
 
 #[test]
 fn manifests_cannot_set_any_label_that_becomes_a_field() {
-    let schedule = released_schedule();
-    let service = ServiceDefinition::from(schedule.clone());
-    for label in schedule.service_labels.keys() {
+    let schedule = stored_schedule();
+    let service = read(&schedule);
+    for label in schedule["service_labels"].as_object().unwrap().keys() {
         let is_field = !service.labels.contains_key(label);
         assert_eq!(ServiceDefinition::is_reserved_label(label), is_field, "{label}");
     }
-}
-
-#[test]
-fn the_released_accessors_agree_with_the_fields() {
-    let schedule = released_schedule();
-    let service = ServiceDefinition::from(schedule.clone());
-
-    assert_eq!(schedule.written_data(), service.written_data());
-    assert_eq!(schedule.bound_ports(), service.bound_ports);
-    assert!(schedule.local_volumes().eq(service.local_volumes()));
-    assert!(schedule.contents().eq(service.contents()));
-    let policies = Vec::from_iter(schedule.copy_policies());
-    assert_eq!(policies, [("data", service.copy_policies["data"].clone())]);
 }
 
 #[test]
@@ -115,11 +101,11 @@ fn an_unreadable_label_is_named_and_stays_as_it_is() {
     ];
     for (label, value) in damaged {
         let schedule = with_labels(&[(label, value)]);
-        let service = ServiceDefinition::from(schedule.clone());
+        let service = read(&schedule);
 
         let named: Vec<_> = service.unreadable.iter().map(|(label, _)| label).collect();
         assert_eq!(named, [label]);
         assert_eq!(service.unreadable.includes_policy_of("data"), label == "jaco.io/copy.data");
-        assert_eq!(ServiceSchedule::from(service), schedule);
+        assert_eq!(json!(service), schedule);
     }
 }

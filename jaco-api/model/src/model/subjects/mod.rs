@@ -1,9 +1,9 @@
 //! The things that problems, explanations and differences are about.
 //!
 //! Messages, the state and JSON output carry a subject as the string that `Display` writes. Scripts
-//! and earlier releases read these strings, so they must not change. `compat.rs` reads them back.
+//! and earlier releases read these strings, so they must not change. `stored.rs` reads them back.
 
-mod compat;
+mod stored;
 
 use std::fmt;
 

@@ -6517,7 +6517,7 @@ pub struct Content {
         ::prost::alloc::string::String,
         ::prost::alloc::vec::Vec<u8>,
     >,
-    /// Values of `RouteSpec`, as JSON. Passwords are encrypted.
+    /// Values of `RouteDefinition`, as JSON. Passwords are encrypted.
     #[prost(bytes = "vec", repeated, tag = "4")]
     pub routes: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
     /// E-mail address for the account at the CA.
@@ -6528,7 +6528,7 @@ pub struct Content {
 pub mod content {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Service {
-        /// A `ServiceSchedule`, as JSON.
+        /// A `ServiceDefinition`, as JSON.
         #[prost(bytes = "vec", tag = "1")]
         pub schedule: ::prost::alloc::vec::Vec<u8>,
         /// Digest of the container document.

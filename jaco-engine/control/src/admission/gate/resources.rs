@@ -113,7 +113,7 @@ pub(super) fn list_resources(
             TlsMode::Off => {}
         }
     }
-    for right in jaco_manifest::typed::host_rights(document, &state.settings().bind_allowlist) {
+    for right in jaco_manifest::host_rights(document, &state.settings().bind_allowlist) {
         let privilege =
             Resource::Privilege { rank: right.rank(), name: right.right, is_kept: right.is_kept };
         for service in &right.services {

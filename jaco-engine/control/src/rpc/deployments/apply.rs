@@ -319,8 +319,7 @@ fn preview_apply(
     let before = present
         .map(|r| admission::open_definition(state, &membership.keyring, deployment, r))
         .transpose()?;
-    let mut differences =
-        jaco_manifest::typed::diff(before.as_ref(), &admitted.document, show_secrets);
+    let mut differences = jaco_manifest::diff(before.as_ref(), &admitted.document, show_secrets);
     admission::describe_effects(state, admitted, &mut differences);
     admission::hide_unknown_ports(&mut differences);
     answer.revision = present.map_or(0, |r| r.number);

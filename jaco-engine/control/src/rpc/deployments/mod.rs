@@ -145,11 +145,11 @@ impl deploy_server::Deploy for DeployService {
             admission::open_definition(&state, &membership.keyring, &deployment, &revision)?;
         // Nobody may read the passwords of a service's clients, not even with `show_secrets`.
         document = if message.show_secrets {
-            jaco_manifest::typed::mask_passwords(&document)
+            jaco_manifest::mask_passwords(&document)
         } else if admission::permit_change(&who, &deployment).is_ok() {
-            jaco_manifest::typed::mask(&document)
+            jaco_manifest::mask(&document)
         } else {
-            jaco_manifest::typed::mask_for_viewers(&document)
+            jaco_manifest::mask_for_viewers(&document)
         };
         let text = serde_json::to_string(&document)
             .expect("a manifest document has only string keys and finite numbers");

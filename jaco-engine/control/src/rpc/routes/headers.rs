@@ -1,6 +1,6 @@
 //! Shows the header values of routes, which may be keys, only to callers that may change the route.
 
-use jaco_model::model::{DeploymentName, DeploymentStatus, Hidden, Principal, RouteSpec};
+use jaco_model::model::{DeploymentName, DeploymentStatus, Hidden, Principal, RouteDefinition};
 use jaco_state::seal::Keyring;
 
 use crate::admission::permit_change;
@@ -22,7 +22,7 @@ impl HeaderView {
     pub(in crate::rpc) fn show_route(
         &self,
         deployment: &DeploymentName,
-        route: &mut RouteSpec<Hidden>,
+        route: &mut RouteDefinition<Hidden>,
     ) {
         for value in route.options.headers.values_mut() {
             let is_permitted = permit_change(&self.who, deployment).is_ok();

@@ -6,7 +6,7 @@ use jaco_model::{
         AcmeOrder, AuditKind, Availability, CertificateSource, Challenge, Digest, Domain,
         HeaderChanges, HeaderRules, IssuanceAttempt, IssuancePhase, IssuanceProgress, JoinToken,
         NetworkName, NodeCondition, NodeId, Observation, Reason, RedirectSpec, RenewalWindow,
-        ReplicaReport, Report, RequestRate, RouteProtocol, RouteSettings, Span, Stickiness, Subnet,
+        ReplicaReport, Report, RequestRate, RouteOptions, RouteProtocol, Span, Stickiness, Subnet,
         SubnetKey, Timestamp, TxtRecord,
     },
     pb,
@@ -124,12 +124,12 @@ fn report() -> Report {
 }
 
 /// Builds options with every field set.
-fn options() -> RouteSettings {
+fn options() -> RouteOptions {
     let changes = HeaderChanges {
         set: BTreeMap::from([("x-a".into(), "1".into())]),
         remove: vec!["server".into()],
     };
-    let mut options = RouteSettings::default();
+    let mut options = RouteOptions::default();
     options.strip_path = true;
     options.redirect_to =
         Some(RedirectSpec { url: "https://b.example".into(), permanent: true, keep_path: true });

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_model::model::{
     Concurrency, CronSchedule, DeploymentName, EndpointMode, Mode, NodeId, Observation, ReplicaId,
-    ReplicaReport, ReplicaState, Report, RouteSettings, ServiceDefinition, Slot, Span, SubnetKey,
+    ReplicaReport, ReplicaState, Report, RouteOptions, ServiceDefinition, Slot, Span, SubnetKey,
     Timestamp, VirtualAddressKey, overlap,
 };
 use proptest::prelude::*;
@@ -78,7 +78,7 @@ impl RandomStep {
         }
         let users = BTreeMap::from([("ann".to_owned(), sealed(SENTINEL.as_bytes()))]);
         let basic_auth = if self.b.is_multiple_of(2) { users } else { BTreeMap::new() };
-        let mut options = RouteSettings::default();
+        let mut options = RouteOptions::default();
         options.basic_auth = basic_auth;
         options.strip_path = true;
         stack.route("shop.example", "/", "web").options(options)

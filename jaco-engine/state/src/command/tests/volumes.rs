@@ -10,7 +10,7 @@ use jaco_model::{
 use super::refused;
 use crate::{
     command::{
-        ApplyDefinition, Command, DeleteDeployment, NoteVolumes, Outcome, RollbackDeployment,
+        ApplyDeployment, Command, DeleteDeployment, NoteVolumes, Outcome, RollbackDeployment,
         SetStopped, UpdateNode, VolumeRemoval,
     },
     testing::world::{World, name, service, stateful},
@@ -154,7 +154,7 @@ fn deploy_with_external_volume(world: &mut World, deployment: &str) {
     let container = Digest::of(b"db:1");
     let sealed = Sealed { key_id: 1, bytes: Arc::from(&b"sealed"[..]) };
     let spec = VolumeSpec { engine_name: DATA.to_owned(), external: true, ..Default::default() };
-    let apply = ApplyDefinition {
+    let apply = ApplyDeployment {
         deployment: name(deployment),
         services: [(name("db"), (stateful(1, DATA), container))].into(),
         networks: BTreeMap::new(),

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     command::{
-        ApplyDefinition, Outcome, delete,
+        ApplyDeployment, Outcome, delete,
         modes::renew_lease,
         placing,
         rejection::Rejection,
@@ -44,7 +44,7 @@ pub const STORAGE_CHANGED: &str = "storage_changed";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApplyWithVolumes {
     /// The manifest.
-    pub apply: ApplyDefinition,
+    pub apply: ApplyDeployment,
     /// The volumes that nodes have, and that the state lacks or has on the wrong node.
     pub volumes: Vec<VolumeRecord>,
     /// The `name` in the compose file for which a volume stands from now on, by its own name.
@@ -94,7 +94,7 @@ pub struct ForgetVolume {
     pub is_present: bool,
 }
 
-impl ApplyDefinition {
+impl ApplyDeployment {
     /// Returns the digest of the facts on which the choice of its storage relies.
     pub fn storage_basis(&self, state: &State) -> Digest {
         let chosen = self.services.values().flat_map(|(schedule, _)| &schedule.volumes);
@@ -475,7 +475,7 @@ impl Row for ApplyWithVolumes {
     }
     fn read(m: pb::ApplyWithVolumes) -> Result<Self, InvalidMessage> {
         Ok(Self {
-            apply: ApplyDefinition::read(required("apply", m.apply)?)?,
+            apply: ApplyDeployment::read(required("apply", m.apply)?)?,
             volumes: read_rows(m.volumes)?,
             aliases: m.aliases,
             basis: digest("basis", &m.basis)?,

@@ -119,7 +119,7 @@ impl Row for RevisionContent {
             services: text_keys(&self.services, Row::write),
             networks: text_keys(&self.networks, json),
             volumes: text_keys(&self.volumes, json),
-            routes: self.routes.iter().map(json).collect(),
+            routes: self.routes.iter().map(|route| json(&route.to_stored())).collect(),
             acme_email: self.acme_email.clone(),
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use jaco_model::model::{
     DeploymentName, DeploymentStatus, Explanation, ExplanationSubject, Hidden, OperatorAction,
     Placement, ProblemSubject, Remedy, Replica, ReplicaId, ReplicaState, ReplicaStatus,
-    RouteDefinition, RouteSpec, ServiceStatus, Timestamp, units,
+    RouteDefinition, ServiceStatus, Timestamp, units,
 };
 
 use super::{MAX_LINES, append_reason, begin_explanation, format_recent};
@@ -18,10 +18,9 @@ pub(super) struct DeploymentExplainer<'a> {
 }
 
 /// Says where the nodes send the clients of a route.
-fn describe_forwarding(deployment: &DeploymentName, route: &RouteSpec<Hidden>) -> String {
+fn describe_forwarding(deployment: &DeploymentName, route: &RouteDefinition<Hidden>) -> String {
     let target = format!("port {} of {deployment}/{}", route.port, route.service);
-    let definition = RouteDefinition::try_from(route.clone()).ok();
-    let Some(to) = definition.and_then(|route| route.options.passthrough) else {
+    let Some(to) = &route.options.passthrough else {
         return format!("forwards it to {target}");
     };
 
@@ -30,7 +29,7 @@ fn describe_forwarding(deployment: &DeploymentName, route: &RouteSpec<Hidden>) -
 }
 
 /// Returns whether a domain, an address or a URL leads to a route. A domain names all its routes.
-fn names_route(name: &str, route: &RouteSpec<Hidden>) -> bool {
+fn names_route(name: &str, route: &RouteDefinition<Hidden>) -> bool {
     let address = name.split_once("://").map_or(name, |(_scheme, address)| address);
     let (host, path) = address.split_at(address.find('/').unwrap_or(address.len()));
 
@@ -126,7 +125,7 @@ impl DeploymentExplainer<'_> {
     }
 
     /// Explains a route as its service, with its target and its certificate.
-    fn explain_route(&self, route: &RouteSpec<Hidden>) -> Explanation {
+    fn explain_route(&self, route: &RouteDefinition<Hidden>) -> Explanation {
         let DeploymentStatus { name, services, .. } = self.deployment;
         let service = services.iter().find(|service| service.name == route.service);
         let mut explanation =

@@ -5,7 +5,7 @@ mod previews;
 mod stored;
 mod warnings;
 
-use jaco_manifest::{Source, typed};
+use jaco_manifest::Source;
 use jaco_model::error::ErrorCode;
 use jaco_raft::testing::world::{World, name};
 use jaco_state::{
@@ -39,7 +39,7 @@ fn admit(
 
 /// Reads the manifest of `b-app`, without the gate.
 fn read_document(compose: &str) -> DeploymentDefinition {
-    let read = typed::read_storage(&source("deployment: b-app"), &source(compose), None);
+    let read = jaco_manifest::read_storage(&source("deployment: b-app"), &source(compose), None);
     read.unwrap().0.document
 }
 

@@ -1,4 +1,4 @@
-//! The labels in which the released [`ContainerSpec`] carries data that it has no fields for.
+//! The labels in which a [`ContainerSpec`] carries data that it has no fields for.
 //!
 //! The digest of a container includes its labels, so moving a stored one into a field would restart the container. The labels of
 //! hooks are also read back from running containers. The labels that an assignment adds are never stored.
@@ -95,7 +95,7 @@ fn without_privileges(hook: Hook) -> Hook {
 
 impl ContainerSpec {
     /// The label of a one-off task that runs only while its client is attached.
-    pub const ATTACHED_LABEL: &str = "jaco.attached";
+    const ATTACHED_LABEL: &str = "jaco.attached";
 
     /// Marks a one-off task that runs only while its client is attached.
     #[doc(hidden)]
@@ -132,12 +132,6 @@ impl BackupPolicy {
     #[doc(hidden)]
     pub fn set_load(volume: &str, hook: &Hook, labels: &mut BTreeMap<String, String>) {
         labels.insert(format!("{LOAD}{volume}"), serde_json::json!(hook).to_string());
-    }
-
-    /// Returns the command that dumps a volume, if there is a readable one. It is never privileged.
-    #[must_use]
-    pub fn find_dump(volume: &str, labels: &BTreeMap<String, String>) -> Option<Hook> {
-        ContainerLabels(labels).dump_command(volume).ok().flatten()
     }
 }
 

@@ -1,40 +1,33 @@
-//! The functions of this crate for the engine, which works on [`DeploymentDefinition`].
-//!
-//! The functions of the same names at the root of the crate do the same for the released `ManifestDocument`. Programs use those:
-//! this module can change with every release.
+//! Checks a manifest that the client has resolved, as the daemon does.
 
 use std::fmt;
 
-use jaco_model::model::{DeploymentDefinition, Password, RouteSettings};
+use jaco_model::model::{DeploymentDefinition, Password, RouteOptions};
 
 use crate::{
     Diagnostic, Source, StorageBindings, StorageRequest, check_resolved, report::ProblemList,
     volumes, without_bom, yaml,
 };
-pub use crate::{
-    diff::{diff, mask, mask_for_viewers, mask_passwords},
-    privilege::host_rights,
-    traefik::{check_traefik_config, mask_traefik_config},
-};
 
 /// A valid manifest.
 #[derive(Clone, PartialEq, Eq)]
-pub struct CheckedManifest {
+#[non_exhaustive]
+pub struct Checked {
     /// The resulting definition.
     pub document: DeploymentDefinition,
     /// Things that are accepted but probably not intended.
     pub warnings: Vec<Diagnostic>,
     /// The options of the routes that jaco.yaml lists itself. The others come from labels or ports.
-    pub written_routes: Vec<RouteSettings<Password>>,
+    pub written_routes: Vec<RouteOptions<Password>>,
     /// True if some of its routes come from Traefik's labels.
     pub has_label_routes: bool,
 }
 
 // Manifests may contain secrets, so only names and sizes are shown.
-impl fmt::Debug for CheckedManifest {
+impl fmt::Debug for Checked {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let deployment = &self.document.deployment;
-        write!(f, "CheckedManifest({deployment}, {} warnings)", self.warnings.len())
+        write!(f, "Checked({deployment}, {} warnings)", self.warnings.len())
     }
 }
 
@@ -47,16 +40,27 @@ pub fn explain_yaml(source: &Source) -> Option<Diagnostic> {
     report.finish().into_iter().next()
 }
 
+/// Checks a resolved manifest on the daemon. A `$` has no special meaning, and attributes that name
+/// files of the client (`env_file`, `label_file`, `extends`, `include`) are refused. Problems of the
+/// compose file do not quote its lines, because these contain values of variables.
+///
+/// # Errors
+/// All problems of both files, with warnings: those of `jaco.yaml` first, each ordered by position.
+pub fn check(jaco: &Source, compose: &Source) -> Result<Checked, Vec<Diagnostic>> {
+    let (checked, _) = check_resolved(jaco, compose, None, None)?;
+    Ok(checked)
+}
+
 /// Checks a resolved manifest, and returns it with the storage that it asks for.
 /// `traefik_config` is the cluster's setting of that name.
 ///
 /// # Errors
-/// The same as [`check`](crate::check).
+/// The same as [`check`].
 pub fn read_storage(
     jaco: &Source,
     compose: &Source,
     traefik_config: Option<&str>,
-) -> Result<(CheckedManifest, StorageRequest), Vec<Diagnostic>> {
+) -> Result<(Checked, StorageRequest), Vec<Diagnostic>> {
     let (checked, draft) = check_resolved(jaco, compose, None, traefik_config)?;
     let request = volumes::request(&draft, &checked.document);
     Ok((checked, request))
@@ -65,13 +69,13 @@ pub fn read_storage(
 /// Checks a resolved manifest with the storage that the cluster has chosen.
 ///
 /// # Errors
-/// The same as [`check`](crate::check).
+/// The same as [`check`].
 pub fn check_with_storage(
     jaco: &Source,
     compose: &Source,
     storage: &StorageBindings,
     traefik_config: Option<&str>,
-) -> Result<CheckedManifest, Vec<Diagnostic>> {
+) -> Result<Checked, Vec<Diagnostic>> {
     let (checked, _) = check_resolved(jaco, compose, Some(storage), traefik_config)?;
     Ok(checked)
 }

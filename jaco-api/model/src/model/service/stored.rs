@@ -1,10 +1,8 @@
 //! The reserved service labels in which 0.1.1 and 0.1.2 store a part of a schedule.
 //!
-//! A [`ServiceDefinition`] has fields for this data. They are read from the labels when it is deserialized or converted, and written
+//! A [`ServiceDefinition`] has fields for this data. They are read from the labels when it is deserialized, and written
 //! to them in the same way as these releases do. Nodes of all versions therefore store the same bytes for the same service, and agree
 //! on whether an apply changes it.
-
-pub(in crate::model) mod schedule;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

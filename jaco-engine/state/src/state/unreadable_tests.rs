@@ -1,6 +1,6 @@
-//! Tests the state with revisions in the form in which earlier releases store them.
+//! Tests the state with a revision whose stored settings cannot be read.
 
-use jaco_model::model::{BackupRetention, ServiceSchedule, Timestamp, VolumeRef};
+use jaco_model::model::{BackupRetention, ServiceDefinition, Timestamp, VolumeRef};
 
 use crate::{
     summary::problems::find_symptoms,
@@ -9,9 +9,10 @@ use crate::{
 
 /// Deploys a database whose volume has this text as its policy.
 fn deploy_with_policy(world: &mut World, policy: &str) {
-    let mut schedule = ServiceSchedule::from(stateful(1, "data"));
-    schedule.service_labels.insert("jaco.io/copy.data".to_owned(), policy.to_owned());
-    world.deploy("shop", &[("db", schedule.into(), "db 1")]);
+    let mut stored = serde_json::to_value(stateful(1, "data")).unwrap();
+    stored["service_labels"]["jaco.io/copy.data"] = policy.into();
+    let schedule: ServiceDefinition = serde_json::from_value(stored).unwrap();
+    world.deploy("shop", &[("db", schedule, "db 1")]);
 }
 
 #[test]
@@ -33,18 +34,4 @@ fn an_unreadable_policy_is_a_problem_and_prunes_nothing_until_the_next_apply() {
     deploy_with_policy(&mut world, r#"{"consistency":"pause"}"#);
     assert_eq!(find_problem(&world), None);
     assert_eq!(world.state().backup_policy(&volume).keep, None);
-}
-
-#[test]
-#[expect(deprecated, reason = "released programs call these methods")]
-fn released_programs_get_the_labels_of_the_current_revision() {
-    let mut world = World::new(&["a"]);
-    for policy in [r#"{"consistency":"pause"}"#, r#"{"consistency":"stop"}"#] {
-        deploy_with_policy(&mut world, policy);
-
-        let revision = world.state().revision_in_force(&name("shop")).unwrap();
-        let service = world.state().service(&name("shop"), &name("db")).unwrap();
-        assert_eq!(service.schedule.service_labels["jaco.io/copy.data"], policy);
-        assert_eq!(revision.services["db"], *service);
-    }
 }
