@@ -59,10 +59,8 @@ pub use explain::{Explanation, UnknownField, explain};
 pub use fields::{Supported, Treatment};
 pub use find::{COMPOSE_FILE_NAMES, ComposeFiles, find_compose_files, find_compose_files_with};
 pub use fold::built::UNBUILT_IMAGE;
-#[doc(hidden)]
-pub use fold::unset::reports_unset_variable;
 pub use jaco_model::{
-    diagnostic::{Diagnostic, Severity},
+    diagnostic::{Diagnostic, DiagnosticTopic, Severity},
     model::is_time_zone,
 };
 pub use naming::{

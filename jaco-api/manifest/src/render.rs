@@ -62,18 +62,12 @@ fn render_one(out: &mut String, d: &Diagnostic, p: &Palette) {
         let pad = " ".repeat(before);
         let _ = writeln!(out, "{margin} {frame}|{reset} {pad}{color}{carets}{reset}");
     }
-    if has_document_path(d) {
+    if !d.path.is_empty() {
         let _ = writeln!(out, "{margin} {frame}={reset} at: {}", printable(&d.path));
     }
     if let Some(hint) = &d.hint {
         let _ = writeln!(out, "{margin} {frame}={reset} {bold}hint{reset}: {}", printable(hint));
     }
-}
-
-/// Returns whether the path refers to a document. The cluster's warnings about data have a path only to mark their kind.
-fn has_document_path(d: &Diagnostic) -> bool {
-    let is_marker = d.file.is_empty() && (d.path == "data" || d.path.starts_with("hazard."));
-    !d.path.is_empty() && !is_marker
 }
 
 /// Returns the source line with tabs as four spaces, the width before the mark and the width of the mark.

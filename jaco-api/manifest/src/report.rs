@@ -10,7 +10,7 @@ use std::{
     fmt::Write as _,
 };
 
-use super::{Diagnostic, Severity, unused::EntryUsage, yaml::name_false_space};
+use super::{Diagnostic, DiagnosticTopic, Severity, unused::EntryUsage, yaml::name_false_space};
 use jaco_model::error::ErrorCode;
 
 /// Limit of the problems in a report.
@@ -267,6 +267,22 @@ impl<'s> ProblemList<'s> {
         self.add(Severity::Warning, ErrorCode::ValidationFailed, mark, message.into(), hint);
     }
 
+    /// Reports a warning that programs act on.
+    pub(super) fn warn_about(
+        &mut self,
+        topic: DiagnosticTopic,
+        mark: Mark,
+        message: String,
+        hint: Option<String>,
+    ) {
+        let index = self.found.len();
+        self.warn(mark, message, hint);
+        // The warning is left out if it repeats another, or if the list is full.
+        if let Some(warning) = self.found.get_mut(index) {
+            warning.topic = Some(topic);
+        }
+    }
+
     /// Reports a warning about the manifest as a whole, which has no position.
     pub(super) fn warn_in_general(&mut self, message: String, hint: Option<String>) {
         if !self.full() {
@@ -375,7 +391,13 @@ impl<'s> ProblemList<'s> {
             && let Some(last) = self.found.last().cloned()
         {
             let message = format!("{} more problems are not shown", self.left_out);
-            self.found.push(Diagnostic { message, hint: None, path: String::new(), ..last });
+            self.found.push(Diagnostic {
+                message,
+                hint: None,
+                path: String::new(),
+                topic: None,
+                ..last
+            });
         }
         self.found
     }
@@ -429,6 +451,7 @@ impl<'s> ProblemList<'s> {
             path: self.path.clone(),
             message,
             hint,
+            topic: None,
         });
     }
 

@@ -104,6 +104,7 @@ fn messages_of_the_api() {
         path: "routes[0].service".into(),
         message: "the service `wbe` is not defined".into(),
         hint: Some("did you mean `web`?".into()),
+        topic: None,
     };
     let mut refused = jaco_model::error::ApiError::new(ErrorCode::UnknownService, "1 problem");
     refused.diagnostics.push(diagnostic.clone());

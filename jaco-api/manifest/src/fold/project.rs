@@ -1,6 +1,6 @@
 //! Reads the variables of a project: from the shell, and from the caller's files, the file that jaco.yaml names or `.env`.
 
-use super::{Folding, known::ProjectVariables, paths, unset::describe_replacement};
+use super::{Folding, known::ProjectVariables, paths, unset::warn_about_replacement};
 use crate::{
     FileProblem, Files, ManifestFile, ResolveOptions,
     dotenv::{self, Entries, EnvFileContent, OuterVariables, ReferenceWarning, WarningReason},
@@ -204,7 +204,7 @@ pub(super) fn warn_references(
 
     if let Some(mark) = first_unset {
         let hint = "put the value in single quotes if the `$` is a part of it";
-        report.warn(mark, describe_replacement(&unset), Some(hint.to_owned()));
+        warn_about_replacement(mark, &unset, hint.to_owned(), report);
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::variables::reference;
 use crate::{
-    Diagnostic,
+    DiagnosticTopic,
     report::{Mark, ProblemList, cut, list_quoted},
     yaml::{Value, YamlNode},
 };
@@ -61,7 +61,7 @@ impl UnsetVariables {
         // An alias may have brought the value from an unused service into a deployed one.
         let path = if report.is_unused(&first.path) { "services" } else { &first.path };
         let at = reference(report, **mark, "", names[0]);
-        report.within(path, |report| report.warn(at, describe_replacement(&names), Some(hint)));
+        report.within(path, |report| warn_about_replacement(at, &names, hint, report));
     }
 }
 
@@ -73,16 +73,16 @@ fn describe(names: &[&str]) -> String {
     }
 }
 
-/// Says that variables are not set, and what replaces them.
-pub(super) fn describe_replacement(names: &[&str]) -> String {
+/// Warns that variables are not set, and says what replaces them.
+pub(super) fn warn_about_replacement(
+    mark: Mark,
+    names: &[&str],
+    hint: String,
+    report: &mut ProblemList<'_>,
+) {
     let replacement = if names.len() == 1 { "an empty string" } else { "empty strings" };
-    format!("{}; using {replacement}", describe(names))
-}
-
-/// Returns whether a warning says that an empty string has replaced a variable.
-#[must_use]
-pub fn reports_unset_variable(warning: &Diagnostic) -> bool {
-    warning.message.contains(" not set; using ")
+    let message = format!("{}; using {replacement}", describe(names));
+    report.warn_about(DiagnosticTopic::UnsetVariable, mark, message, Some(hint));
 }
 
 /// Returns the positions of all values outside extensions and unused entries.

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use jaco_manifest::{Diagnostic, ResolveOptions, Resolved, Severity, render, resolve_with};
+use jaco_manifest::{
+    Diagnostic, DiagnosticTopic, ResolveOptions, Resolved, Severity, render, resolve_with,
+};
 
 use crate::support::{Memory, NAME, compose, jaco, same_when_checked};
 
@@ -178,6 +180,8 @@ fn a_dollar_in_a_value_is_told_with_its_place_and_without_the_value() {
             "db.env:2:7 the variable `def9` is not set; using an empty string",
         ]
     );
+    let is_unset = |warning: &Diagnostic| warning.topic == Some(DiagnosticTopic::UnsetVariable);
+    assert!(out.warnings.iter().all(is_unset));
     let output = render(&out.warnings, false);
     assert!(
         output.contains("single quotes") && !output.contains("abc") && !output.contains("hunter2")

@@ -8,6 +8,7 @@ use crate::{
 
 impl From<Diagnostic> for pb::Diagnostic {
     fn from(d: Diagnostic) -> Self {
+        let path = d.encode_path();
         Self {
             warning: d.severity == Severity::Warning,
             code: d.code.as_str().to_owned(),
@@ -16,7 +17,7 @@ impl From<Diagnostic> for pb::Diagnostic {
             column: d.column,
             length: d.length,
             source: d.source,
-            path: d.path,
+            path,
             message: d.message,
             hint: d.hint,
         }
@@ -25,7 +26,7 @@ impl From<Diagnostic> for pb::Diagnostic {
 impl TryFrom<pb::Diagnostic> for Diagnostic {
     type Error = InvalidMessage;
     fn try_from(d: pb::Diagnostic) -> Result<Self, InvalidMessage> {
-        Ok(Self {
+        let received = Self {
             severity: if d.warning { Severity::Warning } else { Severity::Error },
             code: parse("code", &d.code)?,
             file: d.file,
@@ -36,6 +37,8 @@ impl TryFrom<pb::Diagnostic> for Diagnostic {
             path: d.path,
             message: d.message,
             hint: d.hint,
-        })
+            topic: None,
+        };
+        Ok(received.decode_path())
     }
 }

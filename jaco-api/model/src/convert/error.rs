@@ -152,6 +152,7 @@ mod tests {
             path: "services.web".into(),
             message: "is wrong".into(),
             hint: None,
+            topic: None,
         };
         let mut sent = ApiError::new(ErrorCode::ValidationFailed, "100 problems");
         sent.diagnostics = vec![problem; 100];

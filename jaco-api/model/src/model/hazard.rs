@@ -5,15 +5,12 @@ use std::{fmt, str::FromStr};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    diagnostic::Diagnostic,
+    diagnostic::{Diagnostic, DiagnosticTopic},
     error::{ApiError, ErrorCode},
 };
 
 /// Detail of `confirmation_required` that lists the hazards.
 const HAZARDS_DETAIL: &str = "hazards";
-/// Prefix of the path of a warning that describes a hazard.
-const HAZARD_PATH: &str = "hazard.";
-
 /// A way in which a command would harm data or clients. It fails with `confirmation_required` unless the caller allows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -86,14 +83,17 @@ impl Hazard {
     /// Creates the warning by which a dry run, or an apply that allows the hazard, reports it.
     #[must_use]
     pub fn to_warning(self, message: String, hint: String) -> Diagnostic {
-        let path = format!("{HAZARD_PATH}{self}");
-        Diagnostic { path, ..Diagnostic::of_cluster(message, Some(hint)) }
+        let topic = Some(DiagnosticTopic::Hazard(self));
+        Diagnostic { topic, ..Diagnostic::of_cluster(message, Some(hint)) }
     }
 
     /// Returns the hazard that a warning describes, if any.
     #[must_use]
     pub fn from_warning(warning: &Diagnostic) -> Option<Self> {
-        warning.path.strip_prefix(HAZARD_PATH)?.parse().ok()
+        match warning.topic {
+            Some(DiagnosticTopic::Hazard(hazard)) => Some(hazard),
+            _ => None,
+        }
     }
 
     /// Creates the error `confirmation_required` from the warnings that describe hazards. Returns `None` if there are none.

@@ -5,9 +5,8 @@ use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 use jaco_client::{Error, Manifest, TraefikConfig};
 use jaco_git::{BuildRecipe, CommitFiles, CommitTree, run_blocking};
 use jaco_manifest::{
-    COMPOSE_FILE_NAMES, UNBUILT_IMAGE,
+    COMPOSE_FILE_NAMES, DiagnosticTopic, UNBUILT_IMAGE,
     builds::{list_buildable, share_images},
-    reports_unset_variable,
 };
 use jaco_model::{
     error::ApiError,
@@ -168,7 +167,10 @@ impl StackReader {
 
         let head = self.tree.commit().clone();
         let redactor = Redactor::new(&self.variables, files);
-        let has_unset_variables = checked.warnings.iter().any(reports_unset_variable);
+        let has_unset_variables = checked
+            .warnings
+            .iter()
+            .any(|warning| warning.topic == Some(DiagnosticTopic::UnsetVariable));
         Ok(StackManifest {
             deployment,
             head,

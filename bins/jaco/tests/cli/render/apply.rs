@@ -179,6 +179,7 @@ async fn apply_shows_what_the_server_refuses() {
         path: "routes[0]".into(),
         message: "deployment blog has this route".into(),
         hint: None,
+        topic: None,
     }];
     fake.refuse(refusal);
     insta::assert_snapshot!(jaco(&fake, &["apply", &stack.manifest()]).await);
@@ -208,6 +209,7 @@ async fn refusals_are_one_list_for_programs() {
         path: "routes[0]".into(),
         message: "deployment blog has this route".into(),
         hint: None,
+        topic: None,
     }];
     fake.refuse(refusal);
     let good = stack.with("services: {web: {image: a}}\n");

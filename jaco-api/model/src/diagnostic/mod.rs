@@ -1,5 +1,7 @@
 //! Diagnostics: problems of a manifest with their position and a hint.
 
+mod stored;
+
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -40,38 +42,52 @@ pub struct Diagnostic {
     pub message: String,
     /// A suggestion to fix it.
     pub hint: Option<String>,
+    /// What it reports, if programs treat it differently from other problems.
+    pub topic: Option<DiagnosticTopic>,
 }
 
-/// The path of warnings about data that refer to no part of a manifest.
-const DATA_PATH: &str = "data";
-/// Prefix of the path of a warning about a missing image.
-const IMAGE_PATH: &str = "image.";
+/// The kind of a warning that programs act on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DiagnosticTopic {
+    /// The command would cause this hazard.
+    Hazard(Hazard),
+    /// The cluster reports something about data. Such a warning is shown every time.
+    Data,
+    /// The cluster cannot find this image.
+    MissingImage(String),
+    /// An empty string has replaced a variable. Only the process that resolves a manifest knows
+    /// this topic: it is not serialized.
+    UnsetVariable,
+}
 
 impl Diagnostic {
     /// Creates a warning of the cluster about data. Such a warning is shown every time.
     #[must_use]
     pub fn of_data(message: String, hint: Option<String>) -> Self {
-        Self { path: DATA_PATH.to_owned(), ..Self::of_cluster(message, hint) }
+        Self { topic: Some(DiagnosticTopic::Data), ..Self::of_cluster(message, hint) }
     }
 
     /// Marks a warning as the report that the cluster cannot find an image.
     #[must_use]
     pub fn with_missing_image(self, image: &str) -> Self {
-        Self { path: format!("{IMAGE_PATH}{image}"), ..self }
+        Self { topic: Some(DiagnosticTopic::MissingImage(image.to_owned())), ..self }
     }
 
     /// Returns the image that the cluster cannot find, if the warning reports one.
     #[must_use]
     pub fn missing_image(&self) -> Option<&str> {
-        self.path.strip_prefix(IMAGE_PATH)
+        match &self.topic {
+            Some(DiagnosticTopic::MissingImage(image)) => Some(image),
+            _ => None,
+        }
     }
 
     /// Returns whether it is about data: a hazard, a warning from [`Self::of_data`], or a problem with `volumes`.
     #[must_use]
     pub fn is_about_data(&self) -> bool {
         let is_volume = |part: &str| part == "volumes" || part.starts_with("volumes[");
-        self.path == DATA_PATH
-            || Hazard::from_warning(self).is_some()
+        matches!(self.topic, Some(DiagnosticTopic::Data | DiagnosticTopic::Hazard(_)))
             || self.path.split('.').any(is_volume)
     }
 
@@ -89,6 +105,7 @@ impl Diagnostic {
             path: String::new(),
             message,
             hint,
+            topic: None,
         }
     }
 }
@@ -100,13 +117,6 @@ impl fmt::Display for Diagnostic {
         let Self { file, line, column, path, message, .. } = self;
         match (line, path.as_str()) {
             (0, "") => f.write_str(message),
-            (0, path)
-                if path == DATA_PATH
-                    || self.missing_image().is_some()
-                    || Hazard::from_warning(self).is_some() =>
-            {
-                f.write_str(message)
-            }
             (0, path) => write!(f, "{path}: {message}"),
             _ => write!(f, "{file}:{line}:{column}: {message}"),
         }
@@ -139,10 +149,11 @@ struct SerializedSpan {
 
 impl From<Diagnostic> for SerializedDiagnostic {
     fn from(d: Diagnostic) -> Self {
+        let path = d.encode_path();
         Self {
             file: d.file,
             span: SerializedSpan { line: d.line, column: d.column, length: d.length },
-            path: d.path,
+            path,
             code: d.code,
             severity: d.severity,
             message: d.message,
@@ -164,6 +175,8 @@ impl From<SerializedDiagnostic> for Diagnostic {
             path: w.path,
             message: w.message,
             hint: w.hint,
+            topic: None,
         }
+        .decode_path()
     }
 }
