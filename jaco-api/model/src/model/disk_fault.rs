@@ -48,7 +48,7 @@ impl NodeDisk {
 
 impl fmt::Display for NodeDisk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The scheduler of every version knows the last two by the words "container engine's disk".
+        // The scheduler of 0.1.3 knows the last two by the words "container engine's disk".
         f.write_str(match self {
             Self::Data => "the disk of its data directory",
             Self::Images => "the container engine's disk",

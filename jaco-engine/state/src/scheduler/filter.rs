@@ -5,7 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use jaco_model::model::{Node, NodeId, NodeName, NodeStatus, Placement, ServiceDefinition};
+use jaco_model::model::{
+    Node, NodeDisk, NodeId, NodeName, NodeStatus, Placement, ServiceDefinition,
+};
 
 use super::constraint::{Constraint, Subject, runs_on};
 
@@ -218,9 +220,8 @@ fn has_paths(requirements: &PlacementRequirements<'_>, node: &Node) -> Option<Re
 }
 
 fn has_free_space(_: &PlacementRequirements<'_>, node: &Node) -> Option<Refusal> {
-    // A full engine disk only makes a node the last choice, or nothing could free the space. All versions use these words.
-    let is_last_choice =
-        node.reason.as_ref().is_some_and(|reason| reason.contains("container engine's disk"));
+    // A full engine disk only makes a node the last choice, or nothing could free the space.
+    let is_last_choice = node.disk_fault().is_some_and(|fault| fault.disk != NodeDisk::Data);
     (node.is_ready_without_space() && !is_last_choice)
         .then(|| Refusal::Constraint(FREE_SPACE.to_owned()))
 }

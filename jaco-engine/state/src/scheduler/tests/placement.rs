@@ -1,4 +1,7 @@
-use jaco_model::model::{Availability, Mode, Placement, ServiceDefinition, UpdateConfig};
+use jaco_model::model::{
+    Availability, DiskFault, DiskFaultKind, Mode, NodeDisk, Placement, ServiceDefinition,
+    UpdateConfig,
+};
 
 use crate::{
     scheduler::touched,
@@ -174,9 +177,8 @@ fn a_node_with_a_full_disk_keeps_its_replicas_and_gets_no_new_ones() {
 fn a_nearly_full_engine_disk_is_the_last_choice() {
     let mut world = World::new(&["a", "b"]);
     for (full, replicas, expected) in [("a", 2, [0, 2]), ("b", 3, [1, 2])] {
-        world.set_node(full, |n| {
-            n.reason = Some("less than 5% of the container engine's disk is free".to_owned())
-        });
+        let fault = DiskFault { disk: NodeDisk::Images, kind: DiskFaultKind::Full };
+        world.set_node(full, |node| node.reason = Some(fault.to_reason()));
         world.deploy("shop", &[("web", service(replicas), "web:1")]);
         world.settle(&[]);
         assert_eq!(spread(&world, &["a", "b"]), expected);
