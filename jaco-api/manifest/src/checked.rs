@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use jaco_model::model::{DeploymentDefinition, Password, RouteOptions};
+use jaco_model::model::DeploymentDefinition;
 
 use crate::{
     Diagnostic, Source, StorageBindings, StorageRequest, check_resolved, report::ProblemList,
@@ -17,8 +17,6 @@ pub struct Checked {
     pub document: DeploymentDefinition,
     /// Things that are accepted but probably not intended.
     pub warnings: Vec<Diagnostic>,
-    /// The options of the routes that jaco.yaml lists itself. The others come from labels or ports.
-    pub written_routes: Vec<RouteOptions<Password>>,
     /// True if some of its routes come from Traefik's labels.
     pub has_label_routes: bool,
 }

@@ -485,8 +485,6 @@ fn run(
         }
         None => jaco::decode(&root, &mut jaco_report),
     });
-    let written = jaco_draft.iter().flat_map(|jaco| &jaco.routes);
-    let written_routes = written.map(|route| route.options.clone()).collect();
     let compose_root = yaml::read_file(0, compose_text, tags, &mut compose_report);
     let compose_draft = compose_root.map(|mut root| {
         fold(jaco_draft.as_ref(), &mut root, &mut jaco_report, &mut compose_report);
@@ -515,7 +513,7 @@ fn run(
     match document.zip(compose_draft) {
         Some((document, draft)) if found.iter().all(|d| d.severity == Severity::Warning) => {
             let has_label_routes = draft.has_label_routes;
-            Ok((Checked { document, warnings: found, written_routes, has_label_routes }, draft))
+            Ok((Checked { document, warnings: found, has_label_routes }, draft))
         }
         _ => Err(found),
     }

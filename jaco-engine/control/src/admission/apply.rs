@@ -6,7 +6,7 @@ use jaco_manifest::{Checked, Diagnostic, PathProposal, Severity, Source, Storage
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
-        DeploymentDefinition, DeploymentName, Digest, Feature, PreviewSpec, Principal, Sealed,
+        DeploymentDefinition, DeploymentName, Digest, PreviewSpec, Principal, Sealed,
         ServiceDefinition, ServiceName, Timestamp,
     },
     pb,
@@ -23,7 +23,7 @@ use prost::Message as _;
 use super::{
     ImagePorts, StorageFacts, dumps, file,
     gate::{self, Effect, Proposal},
-    guards, open_definition, permit_change, proxy_options, reach,
+    guards, open_definition, permit_change, reach,
     repos::CommitApply,
     sealing, shared,
     traefik::open_traefik_config,
@@ -40,8 +40,10 @@ pub struct AdmittedManifest {
     pub(super) command: ApplyDeployment,
     /// The images of each service whose tags stand for another build than before.
     pub(super) moved_images: BTreeMap<ServiceName, BTreeSet<String>>,
-    /// The volumes that the nodes have reported, and a digest of the facts on which the choice of storage relied.
-    pub(super) found: Option<(Vec<VolumeRecord>, Digest)>,
+    /// The volumes that the nodes have reported.
+    pub(super) found: Vec<VolumeRecord>,
+    /// Digest of the facts on which the choice of storage relied.
+    basis: Digest,
     /// The `name` in the compose file for which a provisional volume stands, by its own name.
     aliases: BTreeMap<String, String>,
     /// The services of inactive profiles, which are stored for one-off tasks.
@@ -58,20 +60,17 @@ impl AdmittedManifest {
     /// Converts the manifest into the command that puts it in force.
     #[must_use]
     pub fn into_command(self) -> Command {
-        match self.found {
-            Some((volumes, basis)) => Command::ApplyWithVolumes(Box::new(ApplyWithVolumes {
-                apply: self.command,
-                volumes,
-                aliases: self.aliases,
-                basis,
-                inactive: self.inactive,
-                preview: self.preview,
-                translated_with: self.translated_with,
-                source: self.commit.map(|commit| commit.source),
-                safety_point: self.safety_point,
-            })),
-            None => Command::from(self.command),
-        }
+        Command::ApplyWithVolumes(Box::new(ApplyWithVolumes {
+            apply: self.command,
+            volumes: self.found,
+            aliases: self.aliases,
+            basis: self.basis,
+            inactive: self.inactive,
+            preview: self.preview,
+            translated_with: self.translated_with,
+            source: self.commit.map(|commit| commit.source),
+            safety_point: self.safety_point,
+        }))
     }
     /// Returns whether it comes from a commit that no operator has forced.
     pub(crate) fn is_unattended(&self) -> bool {
@@ -172,7 +171,7 @@ impl<'a> RequestedManifest<'a> {
         &self.proposed.document.deployment
     }
 
-    /// Returns whether the volumes of the nodes may affect its storage, and all nodes can list them.
+    /// Returns whether the volumes of the nodes may affect its storage.
     pub(crate) fn needs_inventories(&self, state: &State) -> bool {
         let StorageRequest { volumes, paths, .. } = &self.storage;
         let may_store = paths
@@ -180,7 +179,7 @@ impl<'a> RequestedManifest<'a> {
             .any(|path| !path.read_only || !matches!(path.proposal, PathProposal::Copy(_)));
         let has_stored = !paths.is_empty()
             && state.volumes().any(|volume| volume.deployment == *self.deployment());
-        (may_store || has_stored || !volumes.is_empty()) && state.supports(Feature::VolumeIdentity)
+        may_store || has_stored || !volumes.is_empty()
     }
 
     /// Returns whether it declares a volume that its deployment does not have yet.
@@ -188,8 +187,7 @@ impl<'a> RequestedManifest<'a> {
         let own = state.volume_records().filter(|own| own.volume.deployment == *self.deployment());
         let keys: BTreeSet<_> = own.map(|record| state.volume_key(record)).collect();
         let mut declared = self.storage.volumes.iter().filter(|(_, own)| !own.spec.external);
-        state.supports(Feature::DataLineage)
-            && declared.any(|(key, _)| !keys.contains(key.as_str()))
+        declared.any(|(key, _)| !keys.contains(key.as_str()))
     }
 
     /// Lists the sent directories whose files the choice of storage compares, without those that the caller may not read.
@@ -251,19 +249,18 @@ impl<'a> RequestedManifest<'a> {
         )?;
         let has_mounts =
             proposed.services.values().any(|(_, container)| !container.mounts.is_empty());
-        let Checked { mut document, mut warnings, written_routes, has_label_routes, .. } =
-            if has_mounts {
-                let (jaco, compose) = self.sources;
-                jaco_manifest::check_with_storage(
-                    jaco,
-                    compose,
-                    &choice.bindings,
-                    self.traefik_config.as_deref(),
-                )
-                .map_err(combine_errors)?
-            } else {
-                self.proposed.clone()
-            };
+        let Checked { mut document, mut warnings, has_label_routes, .. } = if has_mounts {
+            let (jaco, compose) = self.sources;
+            jaco_manifest::check_with_storage(
+                jaco,
+                compose,
+                &choice.bindings,
+                self.traefik_config.as_deref(),
+            )
+            .map_err(combine_errors)?
+        } else {
+            self.proposed.clone()
+        };
         let schedules = document.services.iter_mut().map(|(name, (schedule, _))| (name, schedule));
         bind_to_volumes(state, deployment, schedules);
         warnings.extend(reach::complete(
@@ -283,8 +280,7 @@ impl<'a> RequestedManifest<'a> {
             preview_of: self.storage.preview.as_ref().map(|preview| &preview.spec.of),
         };
         let grant = gate::review(state, who, facts, proposal)?;
-        shared::refuse_unknown_to_members(state, &document)?;
-        warnings.extend(proxy_options::adapt_to_members(state, &mut document, &written_routes)?);
+        shared::refuse_failover_without_majority(state, &document)?;
         choice.review(&document)?;
         warnings.extend(grant.warnings);
         warnings.extend(shared::find_duplicate_names(state, &document));
@@ -292,7 +288,7 @@ impl<'a> RequestedManifest<'a> {
         if let (Some(commit), Some(active)) = (&facts.commit, &in_force) {
             warnings.extend(commit.find_lost_variables(active, &document));
         }
-        warnings.extend(dumps::review_dumps(state, &document)?);
+        warnings.extend(dumps::review_dumps(&document));
         let (services, documents) = seal_containers(state, keyring, &mut document);
         let mut command = ApplyDeployment {
             deployment: deployment.clone(),
@@ -306,20 +302,18 @@ impl<'a> RequestedManifest<'a> {
         };
         sealing::seal_options(state, keyring, &mut command);
         warnings.extend(guards::warn_about_removed_guards(state, &command));
-        let found = state
-            .supports(Feature::VolumeIdentity)
-            .then(|| (choice.records, command.storage_basis(state)));
-        let records_translation = has_label_routes && state.supports(Feature::TraefikConfig);
+        let basis = command.storage_basis(state);
         Ok(AdmittedManifest {
             document,
             warnings,
             command,
             moved_images: BTreeMap::new(),
-            found,
+            found: choice.records,
+            basis,
             aliases: choice.aliases,
             inactive: None,
             preview: self.storage.preview.clone().map(|preview| preview.spec),
-            translated_with: records_translation.then_some(self.traefik_digest),
+            translated_with: has_label_routes.then_some(self.traefik_digest),
             commit: facts.commit.clone(),
             safety_point: None,
         })
@@ -339,7 +333,7 @@ pub(super) fn seal_containers(
     let mut documents = BTreeMap::new();
     for (name, (schedule, container)) in &mut document.services {
         let active = state.active_service(&document.deployment, name);
-        let container = dumps::seal_dumps(state, keyring, active, schedule, container);
+        let container = dumps::seal_dumps(keyring, active, schedule, container);
         let digest = container.digest();
         if state.document(&digest).is_none() {
             let sealed = keyring.seal(seal::CONTAINER, &container.to_canonical());

@@ -7,21 +7,14 @@ use jaco_manifest::Diagnostic;
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
-        ContainerLabels, ContainerSpec, DeploymentDefinition, DumpPreset, Feature, Hook,
-        ServiceDefinition,
+        ContainerLabels, ContainerSpec, DeploymentDefinition, DumpPreset, Hook, ServiceDefinition,
     },
 };
-use jaco_state::{
-    seal::Keyring,
-    state::{State, StoredService},
-};
-
-use super::require_feature;
+use jaco_state::{seal::Keyring, state::StoredService};
 
 /// Returns the container to store, and seals its commands into the schedule. The `active`
 /// service's container and ciphertext stay if nothing has changed.
 pub(super) fn seal_dumps(
-    state: &State,
     keyring: &Keyring,
     active: Option<&StoredService>,
     schedule: &mut ServiceDefinition,
@@ -29,10 +22,7 @@ pub(super) fn seal_dumps(
 ) -> ContainerSpec {
     schedule.sealed_dumps = None;
     let (plain, labels) = container.split_off_dumps();
-    if labels.is_empty()
-        || !state.supports(Feature::ApplicationRecovery)
-        || active.is_some_and(|active| active.container == container.digest())
-    {
+    if labels.is_empty() || active.is_some_and(|active| active.container == container.digest()) {
         return container.clone();
     }
 
@@ -60,13 +50,7 @@ pub(super) fn open_dumps(
 }
 
 /// Warns about the dumps that no restore could load.
-///
-/// # Errors
-/// `version_mismatch` if some nodes would misread a dump.
-pub(super) fn review_dumps(
-    state: &State,
-    document: &DeploymentDefinition,
-) -> Result<Vec<Diagnostic>, ApiError> {
+pub(super) fn review_dumps(document: &DeploymentDefinition) -> Vec<Diagnostic> {
     let mut warnings = Vec::new();
     for (service, (schedule, container)) in &document.services {
         let labels = ContainerLabels(&container.labels);
@@ -74,9 +58,7 @@ pub(super) fn review_dumps(
             let Ok(Some(dump)) = labels.dump_command(volume) else { continue };
             let has_load = labels.load_command(volume).is_ok_and(|load| load.is_some());
 
-            if has_load || DumpPreset::from_hook(&dump).is_some() {
-                require_feature(state, Feature::ApplicationRecovery, "this kind of `dump`")?;
-            } else if !has_known_format(&dump) {
+            if !has_load && DumpPreset::from_hook(&dump).is_none() && !has_known_format(&dump) {
                 let message = format!("a restore may be unable to load the dump of {service}");
                 let hint = "add a `load` command that reads it from standard input, or use \
                             `dump: postgres`, `mariadb`, `mysql`, `sqlite` or `redis`";
@@ -84,7 +66,7 @@ pub(super) fn review_dumps(
             }
         }
     }
-    Ok(warnings)
+    warnings
 }
 
 /// Guesses whether a restore will recognize the output of a command. Only the dump itself tells.

@@ -20,7 +20,6 @@ mod method;
 mod node;
 mod paths;
 mod permit;
-mod proxy_options;
 mod reach;
 pub(crate) mod repos;
 mod rollback_target;

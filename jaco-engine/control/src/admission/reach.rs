@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 
 use jaco_manifest::{Diagnostic, deployment_name};
 use jaco_model::model::{
-    BoundPort, DeploymentDefinition, DeploymentName, DeploymentPhase, Feature, NetworkName,
-    NetworkSpec, Principal,
+    BoundPort, DeploymentDefinition, DeploymentName, DeploymentPhase, NetworkName, NetworkSpec,
+    Principal,
 };
 use jaco_state::state::State;
 
-use super::{OUTDATED_NODES_HINT, covers, gate::is_protected};
+use super::{covers, gate::is_protected};
 
 struct Reach<'a> {
     state: &'a State,
@@ -103,12 +103,6 @@ impl Reach<'_> {
             })
         };
         let Some((owner, network)) = present.or_else(future) else { return };
-        if !state.supports(Feature::ExtendedIngress) {
-            return self.warn(
-                format!("the network {name} is not connected with deployment {owner} yet"),
-                OUTDATED_NODES_HINT,
-            );
-        }
         spec.join(owner, network);
         let mut others = state.live_revisions().filter(|(other, _)| *other != own);
         let other = others.find(|(other, revision)| {
@@ -194,17 +188,8 @@ impl Reach<'_> {
         }
     }
 
-    fn check_routes(&mut self, document: &mut DeploymentDefinition) {
-        for route in &mut document.routes {
-            if route.domain.is_empty()
-                && !self.state.supports(Feature::ExtendedIngress)
-                && route.options.passthrough.take().is_some()
-            {
-                self.warn(
-                    "TLS connections are not passed through yet".to_owned(),
-                    OUTDATED_NODES_HINT,
-                );
-            }
+    fn check_routes(&mut self, document: &DeploymentDefinition) {
+        for route in &document.routes {
             if let Some(auth) = &route.options.auth
                 && let Some(owner) = &auth.deployment
                 && self.state.active_service(owner, &auth.service).is_none()

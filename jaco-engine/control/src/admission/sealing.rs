@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
-        DeploymentDefinition, Feature, NetworkName, NetworkSpec, Password, RouteDefinition, Sealed,
+        DeploymentDefinition, NetworkName, NetworkSpec, Password, RouteDefinition, Sealed,
         VolumeName, VolumeSpec,
     },
 };
@@ -96,12 +96,9 @@ pub(super) fn list_options<'a, P>(
         .chain(routes.iter_mut().flat_map(|route| route.options.headers.values_mut()))
 }
 
-/// Seals the options of a command if all members can open them. A value of the active revision keeps its ciphertext, so that
+/// Seals the options of a command. A value of the active revision keeps its ciphertext, so that
 /// the state can tell that nothing changed.
 pub(super) fn seal_options(state: &State, keyring: &Keyring, command: &mut ApplyDeployment) {
-    if !state.supports(Feature::SealedOptions) {
-        return;
-    }
     let mut sealed = BTreeMap::new();
     if let Some(active) = state.active_revision(&command.deployment) {
         let mut volumes = active.volumes.clone();

@@ -3,10 +3,7 @@
 use jaco_manifest::Diagnostic;
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{
-        AnonymousPolicies, DeploymentDefinition, FailoverPolicy, Feature, NetworkName,
-        PasswordScheme, ServiceDefinition, UpdateRules,
-    },
+    model::{DeploymentDefinition, FailoverPolicy, Feature, NetworkName},
 };
 use jaco_state::state::State;
 
@@ -49,71 +46,33 @@ pub(super) fn find_duplicate_names(
     found
 }
 
-/// Refuses a manifest that nodes of an earlier version would misread, as long as there are such nodes.
+/// Refuses to turn on `failover` in a cluster that is too small for it.
 ///
 /// # Errors
-/// `version_mismatch`, or `validation_failed` if there are too few nodes for a failover.
-pub(super) fn refuse_unknown_to_members(
+/// `validation_failed`.
+pub(super) fn refuse_failover_without_majority(
     state: &State,
     document: &DeploymentDefinition,
 ) -> Result<(), ApiError> {
-    let is_shared = document.networks.values().any(|spec| spec.shared_name().is_some());
-    let has_contents = document.services.values().any(|(s, _)| s.contents().next().is_some());
-    let has_copies =
-        document.services.values().any(|(schedule, _)| !schedule.copy_policies.is_empty());
-    let schedules = || document.services.values().map(|(schedule, _)| schedule);
-    let policies = || schedules().flat_map(ServiceDefinition::list_policies);
-    let has_new_rules = policies().any(|policy| policy.is_disposable)
-        || schedules().any(|schedule| schedule.anonymous_policies != AnonymousPolicies::default());
+    let mut requested =
+        document.services.values().flat_map(|(schedule, _)| schedule.list_policies());
     let mut active = state
         .active_revision(&document.deployment)
         .into_iter()
-        .flat_map(|r| r.services.values())
-        .flat_map(|s| s.schedule.list_policies());
+        .flat_map(|revision| revision.services.values())
+        .flat_map(|service| service.schedule.list_policies());
+
     // A cluster that has lost a node must still take updates.
     if state.nodes().count() < FailoverPolicy::MIN_NODES
-        && policies().any(|p| p.failover.is_some())
-        && active.all(|p| p.failover.is_none())
+        && requested.any(|policy| policy.failover.is_some())
+        && active.all(|policy| policy.failover.is_none())
     {
         let message =
             "`failover` needs three nodes or more, so that a majority outlives the volume's node";
         return Err(ApiError::new(ErrorCode::ValidationFailed, message)
             .with("hint", "add nodes, or use only `copy`"));
     }
-    let has_extras = document.routes.iter().map(|route| &route.options).any(|options| {
-        options.auth.is_some()
-            || options.allow_preflight
-            || options.exact_path
-            || options.passthrough.is_some()
-            || options
-                .basic_auth
-                .values()
-                .any(|password| PasswordScheme::from_hash(&password.0).is_some())
-    });
-    let has_checks = document.routes.iter().any(|route| route.options.check.is_some())
-        || schedules().any(|schedule| schedule.ignores_requests);
-    let mut backups = policies().filter_map(|policy| policy.backup.as_ref());
-    let has_time_zone = backups.any(|backup| backup.timezone.is_some());
-    let has_updates = policies().any(|policy| policy.skips_safety_points)
-        || schedules().any(|schedule| schedule.updates != UpdateRules::default());
-    let needs = [
-        (has_updates, Feature::Updates, "`updates` or `safety_point`"),
-        (has_time_zone, Feature::BackupTimeZones, "`timezone` for backups"),
-        (has_checks, Feature::RequestChecks, "`check` or `watch_requests`"),
-        (has_extras, Feature::ExtendedIngress, "all options of these routes"),
-        (is_shared, Feature::SharedNetworksAndFiles, "networks that deployments share"),
-        (has_contents, Feature::SharedNetworksAndFiles, "files of manifests"),
-        (has_copies, Feature::VolumeTransfers, "copies of volumes"),
-        (
-            has_new_rules,
-            Feature::WholeApplicationFailover,
-            "`disposable`, rules for anonymous volumes or `failover` for a deployment",
-        ),
-    ];
-    needs
-        .iter()
-        .filter(|(is_used, ..)| *is_used)
-        .try_for_each(|(_, feature, what)| require_feature(state, *feature, what))
+    Ok(())
 }
 
 /// Fails with `version_mismatch` unless all nodes support a feature.
@@ -195,32 +154,5 @@ mod tests {
         assert_eq!(refused.code, ErrorCode::RouteConflict);
         assert!(refused.message.contains("deployment blog"), "{refused}");
         assert!(refused.hint().is_some_and(|hint| hint.contains("name a domain")), "{refused:?}");
-    }
-
-    #[test]
-    fn what_earlier_members_would_misread_waits_until_all_are_upgraded() {
-        let mut world = world(&["a", "b"]);
-        world.set_node("b", |row| row.facts.version = "0.1.0".to_owned());
-        let text = "services: {web: {image: 'web:1'}}\nnetworks: {default: {external: true, name: proxy}}\n";
-        let refused = apply_named("shop", &world, &deployer(), &compose(text)).unwrap_err();
-        assert_eq!(refused.code, ErrorCode::VersionMismatch);
-        let plain = compose("services: {web: {image: 'web:1'}}\n");
-        apply_named("shop", &world, &deployer(), &plain).unwrap();
-    }
-
-    #[test]
-    fn a_time_zone_for_backups_waits_for_members_that_would_use_utc() {
-        let jaco = "deployment: shop\n\
-            volumes: {data: {backup: {schedule: '@daily', timezone: Asia/Tokyo}}}\n";
-        let jaco = Source { name: "jaco.yaml".to_owned(), text: jaco.to_owned() };
-        let text = "services: {db: {image: 'db:1', volumes: ['data:/data']}}\nvolumes: {data: {}}";
-        let document = jaco_manifest::read_storage(&jaco, &compose(text), None);
-        let document = document.unwrap().0.document;
-
-        let mut world = world(&["a", "b"]);
-        refuse_unknown_to_members(world.state(), &document).unwrap();
-        world.set_node("b", |row| row.facts.version = "0.1.2".to_owned());
-        let refused = refuse_unknown_to_members(world.state(), &document).unwrap_err();
-        assert!(refused.message.contains("`timezone`"), "{refused}");
     }
 }

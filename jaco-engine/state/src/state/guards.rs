@@ -60,8 +60,7 @@ pub fn list_weakened_addresses(
 
 /// Returns whether a route has every login and address list of another one, and no further user.
 /// It does not compare passwords, because equal ones can have different ciphertexts.
-#[must_use]
-pub fn has_guards_of<P, Q>(own: &RouteOptions<P>, other: &RouteOptions<Q>) -> bool {
+fn has_guards_of<P, Q>(own: &RouteOptions<P>, other: &RouteOptions<Q>) -> bool {
     let users = &own.basic_auth;
     let has_no_other_user = users.keys().all(|user| other.basic_auth.contains_key(user));
     let has_password = other.basic_auth.is_empty() || (!users.is_empty() && has_no_other_user);

@@ -60,7 +60,7 @@ pub use digest::StateDigest;
 pub use edge::{AddressAssignment, AddressTenure, EdgeReport, EdgeState, FloatingReport};
 pub use entrances::ServedEntrance;
 pub use fence::{JOB_FENCE_DELAY, is_cut_off};
-pub use guards::{WeakenedAddress, has_guards_of, list_weakened_addresses};
+pub use guards::{WeakenedAddress, list_weakened_addresses};
 pub use history::has_same_content;
 pub(crate) use incarnation::first_position;
 pub use listeners::{ClosedListeners, port_name};

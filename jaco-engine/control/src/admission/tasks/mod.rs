@@ -52,7 +52,6 @@ pub(crate) struct TaskSource {
 
 impl From<AdmittedManifest> for TaskSource {
     fn from(AdmittedManifest { document, command, found, .. }: AdmittedManifest) -> Self {
-        let found = found.map(|(volumes, _)| volumes).unwrap_or_default();
         Self { document, networks: command.networks, found, privileged: command.privileged }
     }
 }
