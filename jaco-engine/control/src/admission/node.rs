@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{Availability, Feature, Node, Principal, Role, VolumeCopy, VolumeRef},
+    model::{Availability, Node, Principal, Role, VolumeCopy, VolumeRef},
 };
 use jaco_state::{
     command::{Command, LabelNode, SetAvailability},
@@ -115,7 +115,7 @@ fn refuse_obstacles(state: &State, node: &Node) -> Result<(), ApiError> {
     let has_data = state
         .local_volumes_on(node.id)
         .any(|record| state.dependants_of_volume(record).next().is_some());
-    let hint = if has_data { suggest_move(state, node) } else { FORCE_HINT.to_owned() };
+    let hint = if has_data { suggest_move(node) } else { FORCE_HINT.to_owned() };
     let error = ApiError::new(ErrorCode::DrainBlocked, message).with("hint", hint);
     Err(obstacles.iter().fold(error, |e, (replica, why)| e.with(&replica.to_string(), why)))
 }
@@ -132,7 +132,7 @@ fn refuse_data_loss(state: &State, node: &Node) -> Result<(), ApiError> {
     let ids: Vec<_> = needed.map(|record| state.volume_id(record)).collect();
     if !ids.is_empty() {
         let message = format!("{} has data that services need: {}", node.name, ids.join(", "));
-        let hint = suggest_move(state, node);
+        let hint = suggest_move(node);
         return Err(ApiError::new(ErrorCode::DrainBlocked, message).with("hint", hint));
     }
     let last = state.copies().find(|copy| copy.node == node.name && state.is_last_copy(copy));
@@ -148,8 +148,8 @@ fn refuse_data_loss(state: &State, node: &Node) -> Result<(), ApiError> {
 }
 
 /// Returns the hint for a node with data. Only a node that responds can send it.
-fn suggest_move(state: &State, node: &Node) -> String {
-    if node.condition.holds_replicas() && state.supports(Feature::VolumeTransfers) {
+fn suggest_move(node: &Node) -> String {
+    if node.condition.holds_replicas() {
         format!("`jaco node drain {} --move-data` moves the volumes with their services", node.name)
     } else {
         FORCE_HINT.to_owned()

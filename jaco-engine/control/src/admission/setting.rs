@@ -3,7 +3,7 @@
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
-        AccessSettings, BackupSettings, BackupTarget, EdgeSettings, Feature, FileId, FileKind,
+        AccessSettings, BackupSettings, BackupTarget, EdgeSettings, FileId, FileKind,
         InvalidSetting, MonitoringSettings, Principal, Role, UpdateSettings, check_expression,
         check_timezone,
     },
@@ -13,7 +13,7 @@ use jaco_state::{
     state::{ServiceInForce, State},
 };
 
-use super::{OUTDATED_NODES_HINT, permit_role, permit_unlimited};
+use super::{permit_role, permit_unlimited};
 
 /// The settings that lead neither to secrets nor to hosts. All others require an administrator
 /// without a limit.
@@ -29,8 +29,7 @@ const KEYS_OF_LIMITED_ADMINISTRATORS: [&str; 6] = [
 /// Changes one setting.
 ///
 /// # Errors
-/// `permission_denied`, `validation_failed` for an unknown key or an invalid value, or
-/// `version_mismatch` as long as a node runs a version that does not know the key.
+/// `permission_denied`, or `validation_failed` for an unknown key or an invalid value.
 /// `recovery_key_missing` or `secret_not_found` if scheduled backups need something that does not
 /// exist.
 pub fn set(
@@ -50,21 +49,7 @@ pub fn set(
     if !KEYS_OF_LIMITED_ADMINISTRATORS.contains(&key.as_str()) {
         permit_unlimited(who)?;
     }
-    let require = |feature| {
-        let message = format!("some nodes run a version that does not support the setting {key}");
-        let error =
-            ApiError::new(ErrorCode::VersionMismatch, message).with("hint", OUTDATED_NODES_HINT);
-        if state.supports(feature) { Ok(()) } else { Err(error) }
-    };
     if BackupSettings::KEYS.contains(&key.as_str()) {
-        require(match key.as_str() {
-            "drill_schedule" => Feature::ApplicationRecovery,
-            "volume_backup_download_budget" => Feature::DownloadBudget,
-            "volume_backup_schedule" | "volume_backup_target" | "backup_s3_style" => {
-                Feature::VolumeTransfers
-            }
-            _ => Feature::ScheduledBackups,
-        })?;
         let next = state.backup_settings().with(&key, &value).map_err(invalid)?;
         check_credentials(state, &key, &next)?;
         check_schedule(&key, &next, "backup_schedule", &next.schedule, &next.target)?;
@@ -77,23 +62,16 @@ pub fn set(
         )?;
         check_schedule(&key, &next, "drill_schedule", &next.drill_schedule, &None)?;
     } else if AccessSettings::KEYS.contains(&key.as_str()) {
-        require(match key.as_str() {
-            "domain_owners" => Feature::DomainOwners,
-            _ => Feature::AccessRules,
-        })?;
         state.access_settings().with(&key, &value).map_err(invalid)?;
     } else if MonitoringSettings::KEYS.contains(&key.as_str()) {
-        require(Feature::ProblemRecords)?;
         state.monitoring().settings.with(&key, &value).map_err(invalid)?;
     } else if UpdateSettings::KEYS.contains(&key.as_str()) {
-        require(Feature::Updates)?;
         check_update_settings(
             state,
             &key,
             &state.update_settings().with(&key, &value).map_err(invalid)?,
         )?;
     } else if EdgeSettings::KEYS.contains(&key.as_str()) {
-        require(Feature::Edge)?;
         state.edge().settings.with(&key, &value).map_err(invalid)?;
     } else {
         state.settings().with(&key, &value).map_err(invalid)?;

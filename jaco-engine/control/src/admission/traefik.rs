@@ -3,7 +3,7 @@
 use jaco_manifest::Diagnostic;
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{Digest, Feature, Principal, Role},
+    model::{Digest, Principal, Role},
 };
 use jaco_state::{
     command::{Command, SetTraefikConfig},
@@ -11,7 +11,7 @@ use jaco_state::{
     state::{State, StoredTraefikConfig},
 };
 
-use super::{OUTDATED_NODES_HINT, permit_role, permit_unlimited};
+use super::{permit_role, permit_unlimited};
 
 /// Maximum size of the text. Every apply with labels parses it.
 const MAX_CONFIG_BYTES: usize = 256 << 10;
@@ -23,7 +23,6 @@ const MASKED_HEADER: &str = "# Secrets are masked. To change the setting, use th
 /// # Errors
 /// `permission_denied`, `validation_failed`, or `version_mismatch` while a node is too old.
 pub(crate) fn set_traefik_config(
-    state: &State,
     who: &Principal,
     keyring: &Keyring,
     text: &str,
@@ -32,11 +31,6 @@ pub(crate) fn set_traefik_config(
     permit_role(who, Role::Admin)?;
     permit_unlimited(who)?;
 
-    if !state.supports(Feature::TraefikConfig) {
-        let message = "some nodes run a version that does not support the setting traefik_config";
-        let error = ApiError::new(ErrorCode::VersionMismatch, message);
-        return Err(error.with("hint", OUTDATED_NODES_HINT));
-    }
     if text.trim().is_empty() {
         return Ok(Command::SetTraefikConfig(SetTraefikConfig { config: None }));
     }
@@ -135,7 +129,7 @@ mod tests {
     };
 
     #[test]
-    fn nothing_about_the_setting_enters_the_log_while_a_node_is_too_old() {
+    fn an_apply_records_the_configuration_that_has_translated_its_labels() {
         let source = |text: &str| Source { name: "file".to_owned(), text: text.to_owned() };
         let jaco = source("deployment: shop\nroutes_from_labels: traefik\n");
         let compose = source(
@@ -145,20 +139,16 @@ mod tests {
         let admin = Principal { role: Role::Admin, ..deployer() };
         let keyring = Keyring::ephemeral();
 
-        for (version, refusal) in [("0.1.2", Some(ErrorCode::VersionMismatch)), ("0.1.3", None)] {
-            let mut world = world(&["a", "b"]);
-            world.set_node("b", |node| node.facts.version = version.to_owned());
-            let state = world.state();
+        let world = world(&["a", "b"]);
+        let state = world.state();
 
-            let text = "entryPoints: {web: {address: ':80'}}";
-            let set = set_traefik_config(state, &admin, &keyring, text);
-            assert_eq!(set.err().map(|error| error.code), refusal);
+        let text = "entryPoints: {web: {address: ':80'}}";
+        set_traefik_config(&admin, &keyring, text).unwrap();
 
-            let admitted = admit_manifest(state, &admin, &keyring, &jaco, &compose).unwrap();
-            let Command::ApplyWithVolumes(command) = admitted.into_command() else { panic!() };
-            assert_eq!(command.translated_with.is_some(), refusal.is_none(), "{version}");
-            let route = &command.apply.routes[0];
-            assert_eq!((route.port, route.options.port_from_image), (80, false));
-        }
+        let admitted = admit_manifest(state, &admin, &keyring, &jaco, &compose).unwrap();
+        let Command::ApplyWithVolumes(command) = admitted.into_command() else { panic!() };
+        assert!(command.translated_with.is_some());
+        let route = &command.apply.routes[0];
+        assert_eq!((route.port, route.options.port_from_image), (80, false));
     }
 }

@@ -26,9 +26,7 @@ use super::{
 use crate::{
     admission::{
         self, TransferPlanner, VisibleDeployments,
-        updates::{
-            DataRollbackPlan, admit_update, permit_update, plan_data_rollback, require_updates,
-        },
+        updates::{DataRollbackPlan, admit_update, permit_update, plan_data_rollback},
     },
     updates::ImageCheck,
 };
@@ -87,7 +85,6 @@ async fn list(
     };
 
     if request.refresh {
-        require_updates(&state)?;
         let mut check = ImageCheck::new(api, &membership)?;
         for name in &names {
             let age = state.updates(name).checked_at.map(|at| api.clock.now().since(at));

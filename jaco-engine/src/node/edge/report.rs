@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_model::model::Feature;
 use jaco_raft::retry::Backoff;
 use jaco_state::{command::UpdateEdge, state::EdgeReport};
 use tokio::{sync::watch, time::sleep};
@@ -85,5 +84,5 @@ fn is_due(view: &EdgeView, report: &EdgeReport) -> bool {
         None => *report == EdgeReport::default(),
     };
     let is_member = state.node(view.id()).is_some();
-    !is_known && is_member && view.has_caught_up() && state.supports(Feature::Edge)
+    !is_known && is_member && view.has_caught_up()
 }

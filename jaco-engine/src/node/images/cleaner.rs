@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn every_image_of_a_kept_version_is_needed_and_an_unknown_one_stops_the_search() {
-        let mut world = World::new(&["a"]);
+        let mut world = World::with_health_checks(&["a"]);
         for image in ["web:1", "web:2", "web:3", "web:4"] {
             world.deploy("shop", &[("web", service(1), image)]);
             world.settle(&[]);

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use jaco_control::rpc::Membership;
-use jaco_model::model::{Actor, Feature, NodeId};
+use jaco_model::model::{Actor, NodeId};
 use jaco_raft::retry::Backoff;
 use jaco_state::{
     command::{Command, UpdateNode},
@@ -57,8 +57,7 @@ fn changed_listeners(
         Some(known) => *known == closed,
         None => closed.is_empty(),
     };
-    let is_due =
-        !is_known && state.node(node).is_some() && state.supports(Feature::ClosedListeners);
+    let is_due = !is_known && state.node(node).is_some();
     is_due.then_some(closed)
 }
 

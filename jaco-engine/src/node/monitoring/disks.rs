@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use jaco_control::rpc::Membership;
-use jaco_model::model::{Actor, Feature, NodeDisk};
+use jaco_model::model::{Actor, NodeDisk};
 use jaco_runtime::ContainerRuntime;
 use jaco_state::{command::UpdateMonitoring, state::State};
 
@@ -50,7 +50,7 @@ pub(super) async fn report_disks(membership: &Membership, state: &State, disks: 
     let is_reported = state.monitoring().filling_disks.contains_key(&membership.id);
     let threshold = if is_reported { WITHDRAW_SHARE } else { REPORT_SHARE };
     let filling = disks.iter().find(|disk| disk.used_share >= threshold);
-    if filling.is_some() == is_reported || !state.supports(Feature::Monitoring) {
+    if filling.is_some() == is_reported {
         return;
     }
 

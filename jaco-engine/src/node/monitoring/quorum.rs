@@ -12,9 +12,7 @@ use std::{
 
 use futures::future::join_all;
 use jaco_control::rpc::{Membership, find_missing_leader, open_channel};
-use jaco_model::model::{
-    ClusterProblem, Feature, Notification, NotificationKind, QueuedMessage, Timestamp,
-};
+use jaco_model::model::{ClusterProblem, Notification, NotificationKind, QueuedMessage, Timestamp};
 use jaco_raft::clock::Clock;
 use jaco_state::{
     command::{ProblemChange, UpdateMonitoring},
@@ -142,7 +140,7 @@ impl QuorumWatch {
         let state = self.membership.state.newest();
         let own = state.node(self.membership.id);
         let was_cut_off = own.is_none_or(|node| node.condition_since >= problem.since);
-        if was_cut_off || !state.supports(Feature::ProblemRecords) {
+        if was_cut_off {
             return true;
         }
 

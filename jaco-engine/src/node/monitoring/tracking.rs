@@ -82,10 +82,10 @@ pub(in crate::node) async fn track_problems(
                 }
             }
             // The next check finds the changes again that were not applied.
-            for update in UpdateMonitoring::from_changes(&state, changes) {
-                if submit(&membership, update.clone()).await {
-                    log_update(&update);
-                }
+            if !changes.is_empty()
+                && submit(&membership, UpdateMonitoring::Track(changes.clone())).await
+            {
+                log_changes(&changes);
             }
         }
         drop(state);
@@ -98,8 +98,7 @@ pub(in crate::node) async fn track_problems(
     }
 }
 
-fn log_update(update: &UpdateMonitoring) {
-    let UpdateMonitoring::Track(changes) = update else { return };
+fn log_changes(changes: &[ProblemChange]) {
     for change in changes {
         match change {
             ProblemChange::Record(record) => {

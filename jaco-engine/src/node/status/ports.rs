@@ -6,7 +6,7 @@
 use std::{collections::BTreeSet, net::SocketAddr, sync::Arc, time::Duration};
 
 use jaco_control::rpc::Membership;
-use jaco_model::model::{Actor, Feature};
+use jaco_model::model::Actor;
 use jaco_raft::retry::Backoff;
 use jaco_state::command::UpdateMonitoring;
 use tokio::{
@@ -50,7 +50,7 @@ impl DaemonPorts {
             }
 
             let is_member = state.node(membership.id).is_some();
-            if ports != known && is_member && state.supports(Feature::DaemonPorts) {
+            if ports != known && is_member {
                 tracing::info!(?ports, "reporting the daemon's ports, to have them protected");
                 let actor = Actor::system(Some(membership.name.clone()));
                 let change = UpdateMonitoring::ReportPorts(membership.name.clone(), ports);

@@ -14,9 +14,9 @@ mod tests;
 
 use std::{collections::BTreeMap, time::Duration};
 
-use jaco_model::model::{Feature, Node, NodeCondition, NodeId, TrafficExclusion};
+use jaco_model::model::{Node, NodeCondition, NodeId, TrafficExclusion};
 
-use crate::{scheduler::standby::Departure, state::State};
+use crate::{scheduler::standby::Departure, state::State, version_gate::has_outdated_member};
 
 /// The time for which each node has been in its current condition, on a monotonic clock.
 pub type SteadyTimes = BTreeMap<NodeId, Duration>;
@@ -42,8 +42,8 @@ pub(crate) fn serves_clients(state: &State, node: &Node) -> bool {
 fn find_outage(state: &State, node: &Node) -> Option<TrafficExclusion> {
     let report = state.edge().reports.get(&node.id);
     let departure = report.and_then(|own| own.departure);
-    // Nodes cannot report before an upgrade is finished.
-    let has_ingress = report.map_or_else(|| !state.supports(Feature::Edge), |own| own.has_ingress);
+    // Nodes cannot report while a member is outdated, and must keep their clients.
+    let has_ingress = report.map_or_else(|| has_outdated_member(state), |own| own.has_ingress);
     let has_closed_port = state
         .closed_listeners_of(node.id)
         .is_some_and(|closed| closed.contains_key("http") || closed.contains_key("https"));

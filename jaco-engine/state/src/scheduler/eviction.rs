@@ -3,9 +3,7 @@
 //! In: the state, a replica and the schedule that applies to it. Out: a reason for people. This module must not decide
 //! which replicas are removed: `replace` does.
 
-use jaco_model::model::{
-    Feature, Mode, Node, NodeCondition, Replica, ReplicaId, ServiceDefinition, Slot,
-};
+use jaco_model::model::{Mode, Node, NodeCondition, Replica, ReplicaId, ServiceDefinition, Slot};
 
 use super::filter::{PlacementRequirements, Refusal, find_expulsion};
 use crate::{
@@ -44,15 +42,11 @@ pub fn describe_loss(node: &Node) -> String {
     }
 }
 
-/// Adds the reason to each removal of a replica that cannot stay on its node. Members of earlier versions would not
-/// store it, so it is left out while there are any.
+/// Adds the reason to each removal of a replica that cannot stay on its node.
 pub(super) fn explain_removals(state: &State, revision: &StoredRevision, actions: &mut [Action]) {
     for action in actions {
         let Action::Remove { replica } = action else { continue };
         let Some(reason) = why_it_leaves(state, revision, replica) else { continue };
-        if !state.supports(Feature::EvictionReasons) {
-            return;
-        }
         *action = Action::Evict { replica: replica.clone(), reason };
     }
 }
@@ -142,15 +136,5 @@ mod tests {
         world.settle(&[]);
         let expected = "leaves its node: a does not satisfy node.hostname == b";
         assert_eq!(reasons(&world), [expected], "{}", world.transcript());
-    }
-
-    #[test]
-    fn members_of_an_earlier_version_get_removals_that_they_know() {
-        let mut world = running();
-        world.set_node("b", |row| row.facts.version = "0.1.0".to_owned());
-        world.node_availability("a", Availability::Draining, false);
-        world.settle(&[]);
-        assert!(world.state().replica(&name("shop.web.1")).is_none(), "{}", world.transcript());
-        assert_eq!(reasons(&world), [""; 0]);
     }
 }

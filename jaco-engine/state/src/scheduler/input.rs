@@ -109,7 +109,7 @@ impl<'a> ServiceInput<'a> {
             for replica in state.replicas_of_service(&deployment.name, name) {
                 service.classify_sidecar(state, main, replica);
             }
-            service.watch = VersionWatch::find(state, &service);
+            service.watch = VersionWatch::find(&service);
             return service;
         }
         let timed = planned.schedule.cron.is_some();
@@ -127,7 +127,7 @@ impl<'a> ServiceInput<'a> {
         }
         service.resolve_moves(pass);
         service.count_blocking(pass);
-        service.watch = VersionWatch::find(state, &service);
+        service.watch = VersionWatch::find(&service);
         service
     }
 

@@ -6,11 +6,10 @@
 
 use jaco_model::{
     error::ErrorCode,
-    model::{Feature, Health, Mode, Replica, ReplicaState, RolloutPhase, Span, Timestamp},
+    model::{Health, Mode, Replica, ReplicaState, RolloutPhase, Span, Timestamp},
 };
 
 use super::{input::ServiceInput, restart::ReplicaProgress};
-use crate::state::State;
 
 /// Time for which the first new replica is watched, unless `update_config.monitor` sets another
 /// one.
@@ -29,11 +28,10 @@ pub(super) struct VersionWatch {
 impl VersionWatch {
     /// Returns the watch over a service that gets a new version. An automatic rollback restores a
     /// version that ran.
-    pub(super) fn find(state: &State, service: &ServiceInput<'_>) -> Option<Self> {
+    pub(super) fn find(service: &ServiceInput<'_>) -> Option<Self> {
         let is_watched = service.rolled
             && service.deployment.rollout.as_ref()?.phase == RolloutPhase::Rolling
-            && service.planned.schedule.mode == Mode::Service
-            && state.supports(Feature::WatchedRollouts);
+            && service.planned.schedule.mode == Mode::Service;
         if !is_watched {
             return None;
         }

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use jaco_model::model::{
-    CronSchedule, Deployment, DeploymentName, DeploymentPhase, DeploymentState, Digest, Feature,
+    CronSchedule, Deployment, DeploymentName, DeploymentPhase, DeploymentState, Digest,
     ProblemKind, Span, Timestamp, Timetable, UpdatePolicy,
 };
 
@@ -36,7 +36,7 @@ impl EffectiveRules {
         let settings = state.update_settings();
         let service = state.active_revision(name).and_then(|own| own.services.values().next());
         let mut own = service.map(|own| own.schedule.updates.clone()).unwrap_or_default();
-        if state.preview(name).is_some() || !state.supports(Feature::Updates) {
+        if state.preview(name).is_some() {
             own.policy = Some(UpdatePolicy::Off);
             own.schedule = None;
         }

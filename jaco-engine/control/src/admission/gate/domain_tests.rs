@@ -225,18 +225,6 @@ fn sharing_a_domain_shares_its_subdomains_only_as_a_wildcard() {
 }
 
 #[test]
-fn domains_are_shared_instead_of_assigned_until_all_nodes_are_upgraded() {
-    let mut cluster = Cluster::with_routes(&["shop.example"]);
-    cluster.0.set_node("a", |row| row.facts.version = "0.1.2".to_owned());
-    let error = cluster.try_set("domain_owners", "shop.example=b-*").unwrap_err();
-    assert_eq!(error.code, ErrorCode::VersionMismatch);
-
-    let error = cluster.try_route("b-app", "blog.shop.example").unwrap_err();
-    cluster.follow_hint(&error);
-    cluster.try_route("b-app", "blog.shop.example").unwrap();
-}
-
-#[test]
 fn a_token_for_previews_gets_only_the_generated_names_below_its_production() {
     let mut cluster = Cluster::with_routes(&["shop.example", "api.shop.example"]);
     let routes = write_routes(&["shop.example", "api.shop.example", "*.shop.example"]);

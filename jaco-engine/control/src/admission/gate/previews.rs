@@ -3,7 +3,7 @@
 use jaco_manifest::{Diagnostic, PreviewRequest};
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{DeploymentDefinition, Feature, FileKind, ResourceKind},
+    model::{DeploymentDefinition, FileKind, ResourceKind},
 };
 use jaco_state::state::State;
 
@@ -13,7 +13,7 @@ use super::{
     refusal,
     resources::Resource,
 };
-use crate::admission::{StorageFacts, require_feature};
+use crate::admission::StorageFacts;
 
 /// Checks a preview against the cluster, and returns the warnings. Reading its manifest has already isolated it, as far as that
 /// is possible without the state.
@@ -23,7 +23,6 @@ pub(in crate::admission) fn review_preview(
     document: &DeploymentDefinition,
     PreviewRequest { spec, limit, .. }: &PreviewRequest,
 ) -> Result<Vec<Diagnostic>, ApiError> {
-    require_feature(state, Feature::DeploymentModes, "previews")?;
     let refuse =
         |message: String, hint| Err(ApiError::new(ErrorCode::Conflict, message).with("hint", hint));
     let siblings = state

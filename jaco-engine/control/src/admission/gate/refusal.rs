@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{DeploymentName, Feature, FileId, Principal, ResourceKind, ResourceName, ServiceName},
+    model::{DeploymentName, FileId, Principal, ResourceKind, ResourceName, ServiceName},
 };
 use jaco_state::state::State;
 
@@ -132,7 +132,7 @@ fn suggest_way_out(
 fn find_assignable_domain<'a>(state: &State, found: &'a Use) -> Option<&'a str> {
     let Resource::Claim(name) = &found.resource else { return None };
     let is_named_domain = name.kind == ResourceKind::Domain && name.name != CATCH_ALL;
-    if !is_named_domain || !state.supports(Feature::DomainOwners) {
+    if !is_named_domain {
         return None;
     }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::builds::has_content_tag;
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{Feature, Node, PullPolicy, runs_on},
+    model::{Node, PullPolicy, runs_on},
 };
 use jaco_state::state::State;
 
@@ -37,7 +37,7 @@ impl AdmittedManifest {
     ) -> Result<(), ApiError> {
         let deployment = &self.document.deployment;
         for (name, (schedule, spec)) in &mut self.document.services {
-            let is_chosen = schedule.platform.is_some() || !state.supports(Feature::PinnedBuilds);
+            let is_chosen = schedule.platform.is_some();
             let old = state.active_service(deployment, name);
             let known = old.map(|old| old.schedule.image_platforms.clone()).unwrap_or_default();
             // The digest stays while its registry is unreachable.

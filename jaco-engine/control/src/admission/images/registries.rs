@@ -5,7 +5,7 @@
 
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{Feature, Principal, RegistryPath},
+    model::{Principal, RegistryPath},
 };
 use jaco_state::{
     command::{Command, DeleteFile, SetFile},
@@ -14,7 +14,7 @@ use jaco_state::{
     state::State,
 };
 
-use crate::admission::{OUTDATED_NODES_HINT, permit_unlimited};
+use crate::admission::permit_unlimited;
 
 /// Maximum length of a name with its password. Registries do not accept much longer headers.
 const MAX_LOGIN_BYTES: usize = 16 << 10;
@@ -22,12 +22,8 @@ const MAX_LOGIN_BYTES: usize = 16 << 10;
 /// Checks that the caller may store this login.
 ///
 /// # Errors
-/// `permission_denied`, `validation_failed`, or `version_mismatch` as long as a node would pull without the login.
-pub(crate) fn permit_login(
-    state: &State,
-    who: &Principal,
-    login: &LoginSecret,
-) -> Result<(), ApiError> {
+/// `permission_denied` or `validation_failed`.
+pub(crate) fn permit_login(who: &Principal, login: &LoginSecret) -> Result<(), ApiError> {
     permit_unlimited(who)?;
     let invalid = |message: &str| Err(ApiError::new(ErrorCode::ValidationFailed, message));
     if login.username.is_empty() || login.username.chars().any(char::is_control) {
@@ -43,17 +39,13 @@ pub(crate) fn permit_login(
     if login.username.len() + login.password.len() > MAX_LOGIN_BYTES {
         return invalid(&format!("name and password are longer than {MAX_LOGIN_BYTES} bytes"));
     }
-    if state.supports(Feature::RegistryLogins) {
-        return Ok(());
-    }
-    let message = "some nodes run a version that cannot log in to registries";
-    Err(ApiError::new(ErrorCode::VersionMismatch, message).with("hint", OUTDATED_NODES_HINT))
+    Ok(())
 }
 
 /// Stores a login. Returns `None` if nothing changes.
 ///
 /// # Errors
-/// `permission_denied`, `validation_failed`, or `version_mismatch` while a node would pull without the login.
+/// `permission_denied` or `validation_failed`.
 pub fn set_login(
     state: &State,
     who: &Principal,
@@ -61,7 +53,7 @@ pub fn set_login(
     registry: &RegistryPath,
     login: &LoginSecret,
 ) -> Result<Option<Command>, ApiError> {
-    permit_login(state, who, login)?;
+    permit_login(who, login)?;
     let id = id_of(registry);
     let present = state.file(&id).and_then(|file| LoginSecret::open(keyring, file).ok());
     if present.is_some_and(|present| present == *login) {
@@ -172,11 +164,10 @@ mod tests {
 
     #[test]
     fn a_login_that_no_registry_can_read_is_refused() {
-        let world = world(&["a"]);
         let check = |username: &str, password: &str| {
             let username = username.to_owned();
             let password = password.to_owned();
-            permit_login(world.state(), &admin(), &LoginSecret { username, password })
+            permit_login(&admin(), &LoginSecret { username, password })
         };
         for (username, password, problem) in [
             ("", "x", "is empty"),
@@ -194,14 +185,6 @@ mod tests {
         {
             assert_eq!(check(username, password), Ok(()), "{username}");
         }
-    }
-
-    #[test]
-    fn a_login_waits_until_every_node_would_use_it() {
-        let mut world = world(&["a", "b"]);
-        world.set_node("b", |row| row.facts.version = "0.1.0".to_owned());
-        let refused = permit_login(world.state(), &admin(), &secret("one")).unwrap_err();
-        assert_eq!(refused.code, ErrorCode::VersionMismatch);
     }
 
     #[test]

@@ -11,9 +11,9 @@ use jaco_manifest::{Diagnostic, UNBUILT_IMAGE};
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
-        ContainerSpec, DeploymentDefinition, DeploymentName, ExecCommand, Feature, Healthcheck,
-        Logging, Mode, NetworkName, NetworkSpec, Placement, Principal, RestartCondition,
-        RestartPolicy, ServiceDefinition, ServiceName,
+        ContainerSpec, DeploymentDefinition, DeploymentName, ExecCommand, Healthcheck, Logging,
+        Mode, NetworkName, NetworkSpec, Placement, Principal, RestartCondition, RestartPolicy,
+        ServiceDefinition, ServiceName,
     },
 };
 use jaco_state::{
@@ -24,7 +24,7 @@ use jaco_state::{
 
 use super::volumes::databases::starts_database;
 use super::{
-    AdmittedManifest, OUTDATED_NODES_HINT,
+    AdmittedManifest,
     gate::{Effect, review_stored},
     open_definition, permit_change,
 };
@@ -57,14 +57,9 @@ impl From<AdmittedManifest> for TaskSource {
 }
 
 impl TaskRequest {
-    /// Checks that the caller may create tasks in the deployment, and that the cluster supports them.
+    /// Checks that the caller may create tasks in the deployment.
     pub(crate) fn permit(&self, state: &State, who: &Principal) -> Result<(), ApiError> {
         permit_change(who, &self.deployment)?;
-        if !state.supports(Feature::OneOffTasks) {
-            let message = "one-off tasks need JACO 0.1.2 or newer on every node";
-            return Err(ApiError::new(ErrorCode::VersionMismatch, message)
-                .with("hint", OUTDATED_NODES_HINT));
-        }
         let reserved = self.service.for_tasks();
         if state.active_service(&self.deployment, &reserved).is_some() {
             let message =

@@ -76,11 +76,10 @@ fn only_a_certificate_of_this_cluster_makes_a_member() {
 
 #[test]
 fn a_login_may_fill_its_limit_but_not_exceed_it() {
-    let world = world(&["a"]);
     let admin = Principal { role: Role::Admin, ..deployer() };
     let log_in = |bytes: usize| {
         let login = LoginSecret { username: "ci".to_owned(), password: "x".repeat(bytes - 2) };
-        to_code(permit_login(world.state(), &admin, &login))
+        to_code(permit_login(&admin, &login))
     };
 
     assert_eq!(log_in(16 << 10), None);

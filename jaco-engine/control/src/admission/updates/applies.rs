@@ -3,11 +3,10 @@
 use jaco_manifest::Diagnostic;
 use jaco_model::{
     error::ApiError,
-    model::{Feature, ServiceDefinition, ServiceName, UpdatePolicy, shorten_digest, units},
+    model::{ServiceDefinition, ServiceName, UpdatePolicy, shorten_digest, units},
 };
 use jaco_state::{command::SafetyRequest, seal::Keyring, state::State};
 
-use super::require_updates;
 use crate::admission::{AdmittedManifest, TagMeaning, TagMeanings, deploy::open_container};
 
 impl AdmittedManifest {
@@ -55,11 +54,8 @@ impl AdmittedManifest {
         keyring: &Keyring,
         option: Option<bool>,
     ) -> Result<(), ApiError> {
-        if option == Some(true) {
-            require_updates(state)?;
-        }
         let name = &self.document.deployment;
-        if !state.supports(Feature::Updates) || state.deployment(name).is_none() {
+        if state.deployment(name).is_none() {
             return Ok(());
         }
 

@@ -15,7 +15,6 @@ use jaco_state::{
     summary::updates::describe_safety_point,
 };
 
-use super::require_updates;
 use crate::admission::{TransferPlanner, deploy::check_changeable, permit_volumes};
 
 /// A rollback with data that the nodes have not checked yet.
@@ -42,7 +41,6 @@ pub(crate) fn plan_data_rollback(
 ) -> Result<DataRollbackPlan, ApiError> {
     let state = planner.state;
     check_changeable(state, planner.who, name)?;
-    require_updates(state)?;
     let stored = state.find_safety_point(name, revision);
     let stored = stored.ok_or_else(|| refuse_missing(state, name, revision))?;
     permit_volumes(state, planner.who, stored.volumes())?;

@@ -10,8 +10,7 @@ use jaco_manifest::Diagnostic;
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
-        DeploymentName, DeploymentState, Feature, Hazard, Principal, RegistryBuild, ServiceName,
-        units,
+        DeploymentName, DeploymentState, Hazard, Principal, RegistryBuild, ServiceName, units,
     },
 };
 use jaco_state::{
@@ -29,13 +28,8 @@ pub(crate) use self::{
 use super::{
     deploy::{check_changeable, find_service, missing_deployment, open_container},
     images::platforms::add_fallback_platforms,
-    require_feature, unpin,
+    unpin,
 };
-
-/// Refuses a cluster that has members without updates.
-pub(crate) fn require_updates(state: &State) -> Result<(), ApiError> {
-    require_feature(state, Feature::Updates, "updates of images and safety points")
-}
 
 /// Checks a request for an update before any registry is asked.
 pub(crate) fn permit_update(
@@ -48,7 +42,7 @@ pub(crate) fn permit_update(
     if let Some(service) = &selection.service {
         find_service(state, name, service.as_str())?;
     }
-    require_updates(state)
+    Ok(())
 }
 
 /// Returns the command for an operator's update with its warnings, unless the last check has found

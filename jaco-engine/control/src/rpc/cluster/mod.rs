@@ -155,8 +155,7 @@ async fn set_traefik_config(
     who: &Principal,
     text: &str,
 ) -> Result<pb::GetSettingsResponse, ApiError> {
-    let state = membership.state.newest();
-    let command = admission::set_traefik_config(&state, who, &membership.keyring, text)?;
+    let command = admission::set_traefik_config(who, &membership.keyring, text)?;
     membership.submit(who, "", command).await?;
 
     let state = membership.state.newest();

@@ -6,7 +6,7 @@ use ipnet::IpNet;
 use jaco_model::{
     convert::{InvalidMessage, parse},
     error::ApiError,
-    model::{DeploymentName, Feature, PreviewSpec, Principal, Span},
+    model::{DeploymentName, PreviewSpec, Principal, Span},
     pb::{self, deployment_modes_server::DeploymentModes},
 };
 use jaco_state::command::UpdateMode;
@@ -31,8 +31,7 @@ impl ModeService {
         change: UpdateMode,
     ) -> Result<Response<pb::SetModeResponse>, Status> {
         admission::permit_change(who, deployment)?;
-        let (membership, state) = self.0.state()?;
-        admission::require_feature(&state, Feature::DeploymentModes, "maintenance or previews")?;
+        let membership = self.0.membership()?;
 
         membership.submit(who, request_id, change.into()).await?;
         // A script may start a migration next, so every node must already show the page.

@@ -107,11 +107,7 @@ async fn find_on(
             tagged_at: tagged_at.map(Timestamp),
         }))
     };
-    match asked.await {
-        // An earlier version gives no images to others.
-        Err(error) if error.code == ErrorCode::VersionMismatch => Ok(None),
-        answer => answer,
-    }
+    asked.await
 }
 
 /// Fetches an image from one member, or else from any that has the newest one with this name. Returns false if none has it.

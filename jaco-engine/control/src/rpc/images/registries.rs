@@ -30,8 +30,8 @@ impl registries_server::Registries for RegistryService {
             request.into_inner();
         let login = LoginSecret { username, password };
         let registry: RegistryPath = parse("registry", &registry).map_err(ApiError::from)?;
-        let (membership, state) = self.0.state()?;
-        admission::permit_login(&state, &who, &login)?;
+        let membership = self.0.membership()?;
+        admission::permit_login(&who, &login)?;
         let username = &login.username;
         let password = &login.password;
         let checked =

@@ -12,7 +12,7 @@ use std::{
 use futures::future::join_all;
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{Feature, Node, Principal, RegistryPath},
+    model::{Node, Principal, RegistryPath},
 };
 use jaco_state::state::State;
 use tokio::time::{Instant, timeout_at};
@@ -48,14 +48,10 @@ pub(crate) async fn resolve_tags(
     let Some(own) = own.ok() else {
         return TagMeanings::new();
     };
-    if !state.supports(Feature::ImageTags) {
-        return TagMeanings::new();
-    }
     let nodes: Vec<Arc<Node>> = state.nodes().cloned().collect();
     let shows_logins = permit_unlimited(who).is_ok();
     let registries =
         Registries { own, shows_logins, began: Instant::now(), state: Arc::clone(&state) };
-    let pins = state.supports(Feature::PinnedBuilds);
     let meanings = images.iter().map(|(image, tag_use)| {
         let nodes = nodes.clone();
         let registries = &registries;
@@ -77,9 +73,7 @@ pub(crate) async fn resolve_tags(
                 registries.resolve(&image.name, &held, tag_use).await
             };
             let build = held::describe_build(&image.name, &held);
-            build
-                .filter(|_| pins && meaning == TagMeaning::OnNodes)
-                .map_or(meaning, TagMeaning::Build)
+            build.filter(|_| meaning == TagMeaning::OnNodes).map_or(meaning, TagMeaning::Build)
         }
     });
     let meanings = join_all(meanings).await;

@@ -7,7 +7,7 @@ use futures::{
     stream::{self, BoxStream},
 };
 use jaco_model::{
-    model::{Feature, Node},
+    model::Node,
     pb::{self, relay_client::RelayClient},
 };
 use jaco_state::state::State;
@@ -21,7 +21,7 @@ use crate::rpc::Api;
 
 /// Returns whether a node can be asked for its archive.
 pub(super) fn has_archive(state: &State, node: &Node) -> bool {
-    Feature::Monitoring.is_supported_by(&node.facts.version) && !state.is_down(&node.name)
+    !state.is_down(&node.name)
 }
 
 pub(in crate::rpc) fn read_own(

@@ -8,7 +8,7 @@ use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{
-        Availability, DeletionCause, Feature, Hazard, NodeName, OperatorAction, Principal, Role,
+        Availability, DeletionCause, Hazard, NodeName, OperatorAction, Principal, Role,
         TransferKind, VolumeId,
     },
     pb,
@@ -183,7 +183,6 @@ impl<'a> DryRun<'a> {
             }
             Action::Drill { deployment } => {
                 admission::permit_role(who, Role::Admin)?;
-                admission::require_feature(state, Feature::ApplicationRecovery, "drills")?;
                 choose_drilled(state, who, &[deployment.to_string()])?;
                 UpdateMode::RequestDrill(deployment.clone()).into()
             }

@@ -5,22 +5,19 @@ use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
-        Feature, FileName, Notification, NotificationChannel, NotificationFilter, NotificationKind,
+        FileName, Notification, NotificationChannel, NotificationFilter, NotificationKind,
         OperatorAction, Principal, ProblemKind, ProblemSubject,
     },
     pb::{self, notifications_server::Notifications},
 };
 use jaco_state::{
-    command::UpdateMonitoring,
-    seal,
-    state::{State, StoredTarget},
-    summary::problems::Symptom,
+    command::UpdateMonitoring, seal, state::StoredTarget, summary::problems::Symptom,
 };
 use tonic::{Request, Response, Status};
 
 use super::MonitoringService;
 use crate::{
-    admission::{OUTDATED_NODES_HINT, permit_unlimited, require_feature},
+    admission::permit_unlimited,
     rpc::{Membership, transport::gate::caller},
 };
 
@@ -49,16 +46,9 @@ fn authorize<T>(request: Request<T>) -> Result<(Principal, T), Status> {
     Ok((who, request.into_inner()))
 }
 
-/// Refuses a filter that is invalid or has no effect, and a target that some nodes could not store.
-fn check_filter(
-    state: &State,
-    kind: NotificationKind,
-    filter: &NotificationFilter,
-) -> Result<(), ApiError> {
+/// Refuses a filter that is invalid or has no effect.
+fn check_filter(kind: NotificationKind, filter: &NotificationFilter) -> Result<(), ApiError> {
     let is_filtered = *filter != NotificationFilter::default();
-    if is_filtered || matches!(kind, NotificationKind::Telegram | NotificationKind::Gotify) {
-        require_feature(state, Feature::ProblemRecords, "filters, Telegram or Gotify")?;
-    }
 
     let invalid = |message: String| ApiError::new(ErrorCode::ValidationFailed, message);
     if is_filtered && kind == NotificationKind::Heartbeat {
@@ -97,16 +87,7 @@ impl MonitoringService {
     }
 
     async fn change(&self, who: &Principal, request_id: &str, change: UpdateMonitoring) -> Targets {
-        let (membership, state) = self.0.state()?;
-        if !state.supports(Feature::Monitoring) {
-            return Err(ApiError::new(
-                ErrorCode::VersionMismatch,
-                "some nodes run a version without notifications",
-            )
-            .with("hint", OUTDATED_NODES_HINT)
-            .into());
-        }
-        membership.submit(who, request_id, change.into()).await?;
+        self.0.membership()?.submit(who, request_id, change.into()).await?;
         self.list_targets()
     }
 }
@@ -124,7 +105,7 @@ impl Notifications for MonitoringService {
         channel.sender = request.sender;
         channel.recipients = request.recipients;
         let filter = request.filter.unwrap_or_default().into();
-        check_filter(&self.0.state()?.1, channel.kind, &filter)?;
+        check_filter(channel.kind, &filter)?;
         let json = serde_json::json!(channel).to_string();
         if json.len() > MAX_CHANNEL_BYTES {
             return Err(ApiError::new(

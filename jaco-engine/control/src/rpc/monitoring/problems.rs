@@ -6,8 +6,8 @@ use futures::future::join_all;
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
-        ClusterProblem, DeploymentName, Feature, OperatorAction, Principal, ProblemKind,
-        ProblemSubject, RaftRole, Timestamp,
+        ClusterProblem, DeploymentName, OperatorAction, Principal, ProblemKind, ProblemSubject,
+        RaftRole, Timestamp,
     },
     pb,
 };
@@ -159,7 +159,7 @@ pub(super) async fn respond(
         in_maintenance: in_maintenance.map(ToString::to_string).collect(),
         problems: join_all(problems).await,
         ended: ended.into_iter().map(Into::into).collect(),
-        keeps_records: state.supports(Feature::ProblemRecords),
+        keeps_records: true,
     })
 }
 

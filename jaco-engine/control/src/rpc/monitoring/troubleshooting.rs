@@ -2,7 +2,7 @@
 
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{Feature, Principal, Span},
+    model::{Principal, Span},
     pb::{self, troubleshooting_server::Troubleshooting},
 };
 use jaco_state::{command::UpdateMonitoring, summary::problems::consult_records};
@@ -25,7 +25,6 @@ impl MonitoringService {
     /// Checks that a problem exists, and that the caller may change everything that it is about.
     pub(super) fn permit_silence(&self, who: &Principal, id: &str) -> Result<(), ApiError> {
         let (membership, state) = self.0.state()?;
-        admission::require_feature(&state, Feature::ProblemRecords, "silences")?;
         let now = self.0.clock.now();
         let symptoms = consult_records(&state, list_symptoms(&membership, &state, now), now);
 

@@ -9,7 +9,7 @@ use std::{sync::Arc, time::Duration};
 use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
-    model::{Availability, Feature, JoinToken, Node, NodeName, RaftRole, ReplicaId, Timestamp},
+    model::{Availability, JoinToken, Node, NodeName, RaftRole, ReplicaId, Timestamp},
     pb::{self, nodes_server},
 };
 use jaco_raft::{
@@ -115,9 +115,6 @@ impl nodes_server::Nodes for NodeService {
         admission::permit_unlimited(&who)?;
         let (membership, state) = self.0.state()?;
         let pb::IssueJoinTokenRequest { ttl, witness } = request.into_inner();
-        if witness {
-            admission::require_feature(&state, Feature::Edge, "witnesses")?;
-        }
         let ttl = match ttl {
             0 => JOIN_TOKEN_LIFE,
             ms => Duration::from_millis(ms),

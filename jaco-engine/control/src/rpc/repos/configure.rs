@@ -4,7 +4,7 @@ use jaco_git::{GitScheme, RepoTools, create_secret, fingerprint_key};
 use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
-    model::{Feature, Principal, RepoName, repo_not_found, units},
+    model::{Principal, RepoName, repo_not_found, units},
     pb,
 };
 use jaco_state::command::{RepoChange, UpdateRepo};
@@ -14,7 +14,6 @@ use crate::{
     admission::{
         permit_unlimited,
         repos::{RepoConfig, find_visible, permit_settings, refuse_dropped_previews, unreadable},
-        require_feature,
     },
     rpc::Api,
 };
@@ -54,7 +53,6 @@ async fn prepare_change(
     options: pb::RepoOptions,
 ) -> Result<RepoChange, ApiError> {
     let (membership, state) = api.state()?;
-    require_feature(&state, Feature::Repos, "Git repositories")?;
     let current = state.repo(name);
     let mut config = match current {
         Some(_) if is_new => {

@@ -49,7 +49,6 @@ impl repos_server::Repos for RepoService {
         let pb::RemoveRepoRequest { name, request_id } = request.into_inner();
         let name = parse("name", &name).map_err(ApiError::from)?;
 
-        // A cluster with older nodes has no repository, and they could not read the command.
         let membership = self.0.membership()?;
         let state = membership.raft.present().await?;
         if !membership.has_applied(&who, &request_id)? {

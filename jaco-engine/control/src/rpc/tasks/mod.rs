@@ -9,7 +9,7 @@ use jaco_manifest::{Diagnostic, Source};
 use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode},
-    model::{ExecCommand, Feature, Principal, ReplicaId},
+    model::{ExecCommand, Principal, ReplicaId},
     pb::{self, tasks_server},
 };
 use jaco_state::{
@@ -55,10 +55,7 @@ impl tasks_server::Tasks for TaskService {
         let pb::StopTaskRequest { replica, request_id } = request.into_inner();
         let replica: ReplicaId = parse("replica", &replica).map_err(ApiError::from)?;
         admission::permit_change(&who, &replica.deployment)?;
-        let (membership, state) = self.0.state()?;
-        if !state.supports(Feature::OneOffTasks) {
-            return Err(attach::describe_missing(&state, &replica).into());
-        }
+        let membership = self.0.membership()?;
         membership.submit(&who, &request_id, Command::StopTask(StopTask { replica })).await?;
         Ok(Response::new(pb::StopTaskResponse {}))
     }

@@ -117,7 +117,7 @@ impl DeploymentCheck<'_> {
 
         let subject = ProblemSubject::Ports(name.clone());
         let title = format!("A port of {name} is closed");
-        let symptom = Symptom::new(ProblemKind::RouteDown, subject, title, self.first_sight())
+        let symptom = Symptom::new(ProblemKind::RouteDown, subject, title, self.now)
             .with_advice(cause, OperatorAction::Diagnose { node: None })
             .affecting([name])
             .critical_if(true);
@@ -132,8 +132,7 @@ impl DeploymentCheck<'_> {
 
         let subject = ProblemSubject::LabelRoutes(name.clone());
         let title = format!("The routes of {name} do not follow the current traefik_config");
-        let mut symptom =
-            Symptom::new(ProblemKind::RoutesOutdated, subject, title, self.first_sight());
+        let mut symptom = Symptom::new(ProblemKind::RoutesOutdated, subject, title, self.now);
         "its Traefik labels were translated with another value of that setting, whose users, \
          address lists and other guards still apply"
             .clone_into(&mut symptom.problem.cause);

@@ -107,7 +107,7 @@ impl DeploymentCheck<'_> {
             return None;
         }
 
-        let since = rollout.ended_at.unwrap_or(self.first_sight());
+        let since = rollout.ended_at.unwrap_or(self.now);
         let symptom = self
             .describe_failure(rollout.to, "has failed", reason, since)
             .with_remedies(self.suggest_rollback(rollout))

@@ -74,12 +74,12 @@ impl DeploymentCheck<'_> {
             };
             let remedy =
                 Remedy::new(restart, "resumes it from the current time; first check the clocks");
-            return Some(describe(self.first_sight()).with_advice(cause, remedy));
+            return Some(describe(self.now).with_advice(cause, remedy));
         }
 
         let Some(next) = cron.next else {
             let cause = "its expression or its time zone gives no further run";
-            let symptom = describe(self.first_sight()).with_advice(cause, explain);
+            let symptom = describe(self.now).with_advice(cause, explain);
             return Some(symptom.with_remedies(self.suggest_apply("applies a corrected schedule")));
         };
         if self.now.since(next) > CLOCK_TOLERANCE {

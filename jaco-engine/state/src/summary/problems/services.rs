@@ -3,9 +3,8 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use jaco_model::model::{
-    Deployment, DeploymentName, DeploymentPhase, DeploymentStatus, Feature, Intent, Mode, Node,
-    OperatorAction, ProblemKind, ProblemSubject, Remedy, Replica, ServiceName, ServiceStatus,
-    Timestamp,
+    Deployment, DeploymentPhase, DeploymentStatus, Intent, Mode, Node, OperatorAction, ProblemKind,
+    ProblemSubject, Remedy, Replica, ServiceName, ServiceStatus, Timestamp,
 };
 
 use super::{
@@ -67,8 +66,7 @@ pub(super) fn check_deployments(state: &State, now: Timestamp) -> Vec<Symptom> {
     }
 
     for (subject, entrance) in entrances.iter().filter(|(_, own)| own.auth.is_some()) {
-        let since = first_sight(state, entrance.deployment, now);
-        let Some(symptom) = check_authentication(state, subject, entrance, &found, since) else {
+        let Some(symptom) = check_authentication(state, subject, entrance, &found, now) else {
             continue;
         };
 
@@ -81,20 +79,7 @@ pub(super) fn check_deployments(state: &State, now: Timestamp) -> Vec<Symptom> {
     found
 }
 
-/// Returns the beginning of a problem that the state does not date. Its record keeps the time at
-/// which it was first seen. Without records, the last apply has to stand in.
-fn first_sight(state: &State, deployment: &DeploymentName, now: Timestamp) -> Timestamp {
-    match state.active_revision(deployment) {
-        Some(revision) if !state.supports(Feature::ProblemRecords) => revision.at,
-        _ => now,
-    }
-}
-
 impl DeploymentCheck<'_> {
-    pub(super) fn first_sight(&self) -> Timestamp {
-        first_sight(self.state, &self.row.name, self.now)
-    }
-
     /// Returns a symptom for each service that fails, with the origin of its failure.
     fn check_services<'a>(&self, status: &'a DeploymentStatus) -> ServiceSymptoms<'a> {
         let mut symptoms = ServiceSymptoms::new();
@@ -272,8 +257,7 @@ impl DeploymentCheck<'_> {
             None => changed.find_map(|node| identify_outage(node)),
         };
 
-        let diagnosis =
-            ServiceDiagnosis::new(ServiceFault::Unplaced, self.first_sight(), cause.clone());
+        let diagnosis = ServiceDiagnosis::new(ServiceFault::Unplaced, self.now, cause.clone());
         Some(self.describe(service, diagnosis, None).with_origin(origin))
     }
 

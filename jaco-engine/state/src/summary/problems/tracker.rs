@@ -6,8 +6,7 @@ use std::{
 };
 
 use jaco_model::model::{
-    ClusterProblem, DeploymentState, Feature, ProblemKind, ProblemSubject, RevisionOrigin,
-    RolloutPhase, Timestamp,
+    ClusterProblem, DeploymentState, ProblemSubject, RevisionOrigin, RolloutPhase, Timestamp,
 };
 
 use super::{
@@ -15,7 +14,7 @@ use super::{
     records::{SubjectHealth, continue_record, is_established, list_without_symptom},
 };
 use crate::{
-    command::{ProblemChange, UpdateMonitoring},
+    command::ProblemChange,
     state::{OpenProblem, State},
     summary,
 };
@@ -269,54 +268,4 @@ fn list_successful_deploys(state: &State) -> Vec<ProblemChange> {
         }
     }
     changes
-}
-
-impl UpdateMonitoring {
-    /// Returns the commands that carry out changes. While a node of 0.1.2 is a member, nothing is
-    /// recorded, and messages are limited to what it can read.
-    #[must_use]
-    pub fn from_changes(state: &State, changes: Vec<ProblemChange>) -> Vec<Self> {
-        if changes.is_empty() {
-            return Vec::new();
-        }
-        if state.supports(Feature::ProblemRecords) {
-            return vec![Self::Track(changes)];
-        }
-
-        let announced = &state.monitoring().announced;
-        let convert = |change| match change {
-            ProblemChange::Announce(own) if !own.is_preview && !announced.contains_key(&own.id) => {
-                Some(Self::Announce(reduce_to_released(own)))
-            }
-            ProblemChange::Close(id) => Some(Self::Resolve(id)),
-            _ => None,
-        };
-        changes.into_iter().filter_map(convert).collect()
-    }
-}
-
-/// Removes what 0.1.2 cannot store.
-fn reduce_to_released(mut problem: ClusterProblem) -> ClusterProblem {
-    use ProblemKind as Kind;
-    let is_released = matches!(
-        problem.kind,
-        Kind::NoLeader
-            | Kind::NodeDown
-            | Kind::DiskFilling
-            | Kind::RolloutFailed
-            | Kind::CrashLoop
-            | Kind::ServiceBlocked
-            | Kind::RouteDown
-            | Kind::RunFailed
-            | Kind::Certificate
-            | Kind::Backup
-            | Kind::Failover
-            | Kind::Notification
-    );
-    if !is_released {
-        problem.kind = Kind::Other;
-    }
-    problem.remedies.clear();
-    problem.effect_ids.clear();
-    problem
 }

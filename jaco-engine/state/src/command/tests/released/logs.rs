@@ -12,8 +12,10 @@ use super::{
     fields::{describe, describe_difference, find_descriptor},
 };
 use crate::{
-    command::{decode, encode, encode_outcome},
+    command::{Command, decode, encode, encode_outcome},
     state::{State, snapshot},
+    testing::world::World,
+    version_gate::check_entry,
 };
 
 /// The files in `tests/released/logs`.
@@ -155,6 +157,22 @@ fn the_excerpts_of_simulations_have_the_same_results() {
 #[test]
 fn the_excerpts_of_scripted_tests_have_the_same_results() {
     assert_same_results(SCRIPTED_EXCERPTS);
+}
+
+#[test]
+fn the_version_gate_passes_every_entry_of_0_1_3_as_this_version_encodes_it() {
+    let mut world = World::new(&["a"]);
+    world.set_version("0.1.3");
+
+    for entry in FILES.into_iter().flat_map(read_logs).flat_map(|log| log.entries) {
+        let envelope = decode(&entry.bytes).unwrap();
+        // The logs also contain the admissions of older nodes, and invalid commands.
+        let is_admission = matches!(envelope.command, Command::AdmitNode(_));
+        if !is_admission && find_variant("LogOutcome", "outcome", &entry.outcome) != "rejected" {
+            let checked = check_entry(world.state(), &envelope.command, &encode(&envelope));
+            assert_eq!(checked, Ok(()), "{}", describe("LogEntry", &entry.bytes));
+        }
+    }
 }
 
 /// Returns the name of the field that is set in a `oneof` of an encoded message.

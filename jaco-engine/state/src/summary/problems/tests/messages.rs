@@ -67,17 +67,3 @@ fn services_that_wait_for_a_drained_node_send_one_message() {
     assert!(problem.since >= began && problem.effects.len() == 2, "{problem:?}");
     assert_eq!(problem.command, "jaco node uncordon a");
 }
-
-#[test]
-fn a_cluster_with_an_older_node_gets_messages_but_no_records() {
-    let mut watch = Watch::new();
-    watch.world.set_node("b", |node| "0.1.2".clone_into(&mut node.facts.version));
-    watch.world.node_condition("b", NodeCondition::Down);
-    watch.pass(70);
-    assert!(watch.world.state().monitoring().open.is_empty());
-
-    watch.world.node_condition("b", NodeCondition::Ready);
-    watch.settle();
-    watch.pass(70);
-    assert_eq!(watch.list_messages("ops"), ["+ b is down", "- b is down"]);
-}

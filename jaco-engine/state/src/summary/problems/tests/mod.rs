@@ -74,8 +74,8 @@ impl Watch {
             let now = self.world.now();
             let changes =
                 self.tracker.update(&state, find_symptoms(&state, now), now, self.elapsed);
-            for update in UpdateMonitoring::from_changes(&state, changes) {
-                self.world.command(update.into());
+            if !changes.is_empty() {
+                self.world.command(UpdateMonitoring::Track(changes).into());
             }
             self.world.pass_time(Span::secs(1));
             self.elapsed += Duration::from_secs(1);
