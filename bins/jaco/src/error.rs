@@ -235,9 +235,6 @@ pub enum Error {
         /// The versions of all nodes, one node per line.
         nodes: Vec<String>,
     },
-    /// No node can pass on that the upgrade of the cluster is paused.
-    #[error("no node has a version that can pause an upgrade")]
-    UpgradeNotPaused,
     /// `doctor` found problems, which were already printed.
     #[error(
         "{failures} {} failed on {}",
@@ -477,7 +474,6 @@ impl Error {
                 "run `jaco cluster upgrade resume` to continue, or `jaco cluster upgrade abort` to \
                  roll back to the previous version",
             ),
-            Self::UpgradeNotPaused => Some("press Ctrl-C in the command that upgrades the cluster"),
             Self::ChecksFailed { .. } => Some(
                 "each check is explained in docs/operations/doctor.md (packages install it under \
                  /usr/share/doc/jaco)",

@@ -200,7 +200,7 @@ async fn serve(
         tracing::info!("systemd restarts this daemon, so the other nodes will wait for it");
     }
     if let Some(store) = socket_store
-        && (job == Some(Job::Stop) || !successor::next_version_takes_sockets().await)
+        && job == Some(Job::Stop)
     {
         store.close().await;
     }

@@ -1,12 +1,10 @@
-//! Finds out what follows this daemon when it stops: a restart, another version, or nothing.
+//! Finds out what follows this daemon when it stops: a restart, or nothing.
 
-use std::{env, ffi::OsStr, fs, process::Stdio, time::Duration};
+use std::{ffi::OsStr, fs, process::Stdio, time::Duration};
 
-use jaco_model::model::Feature;
 use tokio::{process::Command, time::timeout};
 
-/// Maximum time for an answer of another program. A busy host needs seconds to start one that was just installed. Clients are
-/// served meanwhile, but without an answer they are refused during the restart.
+/// Maximum time for a response of `systemctl`. A busy host needs seconds to start it.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The operation of systemd that stops this daemon.
@@ -51,18 +49,6 @@ fn job(listed: &str, unit: &str) -> Option<Job> {
     }
 }
 
-/// Asks the program at the path of this one whether it takes over open sockets. An upgrade has replaced it before this
-/// daemon stops.
-pub(crate) async fn next_version_takes_sockets() -> bool {
-    let Some(program) = env::args_os().next() else { return false };
-    output(&program, &["--version"]).await.is_some_and(|version| takes_sockets(&version))
-}
-
-/// Evaluates the output of `jacod --version`, such as `jacod 0.1.1 (ab12cd34ef56)`.
-fn takes_sockets(version: &str) -> bool {
-    Feature::StoredSockets.is_supported_by(version.split_whitespace().nth(1).unwrap_or_default())
-}
-
 /// Returns the output of a program. `None` if it cannot be run or does not end in time.
 async fn output(program: &OsStr, arguments: &[&str]) -> Option<String> {
     let mut command = Command::new(program);
@@ -92,21 +78,5 @@ mod tests {
             assert_eq!(unit(own).and_then(|unit| job(listed, unit)), expected, "{listed:?}");
         }
         assert_eq!(unit("0::/user.slice/user-0.slice/session-3.scope\n"), None);
-    }
-
-    #[test]
-    fn earlier_versions_do_not_take_sockets() {
-        for (version, expected) in [
-            ("jacod 0.1.0\n", false),
-            ("jacod 0.1.1\n", true),
-            ("jaco 0.1.1 (ab12cd34ef56)\n", true),
-            ("jacod 0.1.2-rc.1\n", true),
-            ("jacod 1.0.0+ab12\n", true),
-            ("jacod 0.0.9\n", false),
-            ("error: unexpected argument\n", false),
-            ("", false),
-        ] {
-            assert_eq!(takes_sockets(version), expected, "{version:?}");
-        }
     }
 }

@@ -8,29 +8,14 @@ use super::{
     version::{is_older, is_same_build},
 };
 
-/// A version that could replace the present one.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct CandidateVersion<'a> {
-    pub(super) version: &'a NodeVersion,
-    /// True if the version has checked that it can read the data. The first one could not do that.
-    pub(super) has_checked_data: bool,
-}
-
-/// Decides if a version may replace the running one. `held` is the version that the data stays readable for.
+/// Decides if a version may replace the running one.
 pub(super) fn permit(
-    candidate: CandidateVersion<'_>,
+    offered: &NodeVersion,
     running: &NodeVersion,
     allow_downgrade: bool,
-    held: Option<&str>,
 ) -> Result<(), UpgradeError> {
-    let CandidateVersion { version, has_checked_data } = candidate;
-    let offered = version.describe();
-    if is_older(&version.version, &running.version) && !allow_downgrade {
-        return Err(UpgradeError::Older { offered });
-    }
-    let is_readable = held.is_some_and(|held| !is_older(&version.version, held));
-    if !(has_checked_data || allow_downgrade && is_readable) {
-        return Err(UpgradeError::Unchecked { offered });
+    if is_older(&offered.version, &running.version) && !allow_downgrade {
+        return Err(UpgradeError::Older { offered: offered.describe() });
     }
     Ok(())
 }
@@ -108,20 +93,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_older_version_needs_permission_and_data_that_it_can_read() {
-        let permitted = |version: &str, has_checked_data, allow_downgrade, held| {
-            let version = NodeVersion::from(version);
-            let candidate = CandidateVersion { version: &version, has_checked_data };
-            permit(candidate, &NodeVersion::from("0.1.1"), allow_downgrade, held).is_ok()
+    fn an_older_version_needs_permission() {
+        let permitted = |version: &str, allow_downgrade| {
+            permit(&version.into(), &"0.1.1".into(), allow_downgrade).is_ok()
         };
-        assert!(permitted("0.1.2", true, false, None));
-        assert!(permitted("0.1.1+ab12cd34ef56", true, false, None), "another build");
-        assert!(!permitted("0.1.0", true, false, None) && permitted("0.1.0", true, true, None));
-        assert!(!permitted("0.1.0", false, true, None), "it may not know the data");
-        assert!(permitted("0.1.0", false, true, Some("0.1.0")));
-        assert!(!permitted("0.1.0", false, false, Some("0.1.0")));
-        assert!(!permitted("0.0.9", false, true, Some("0.1.0")));
-        assert!(!permitted("0.1.2", false, false, None), "it can only be a wrong program");
+        assert!(permitted("0.1.2", false));
+        assert!(permitted("0.1.1+ab12cd34ef56", false), "another build");
+        assert!(!permitted("0.1.0", false) && permitted("0.1.0", true));
     }
 
     #[test]

@@ -39,8 +39,6 @@ pub(crate) enum UpgradeError {
     Program { program: String, problem: String },
     #[error("{offered} is older")]
     Older { offered: String },
-    #[error("{offered} may be unable to read the data, and has no compatibility check")]
-    Unchecked { offered: String },
     #[error("no earlier version is installed in {}", .0.display())]
     NoFormerVersion(PathBuf),
     #[error("jacod is not responding: {0}")]
@@ -102,10 +100,6 @@ impl UpgradeError {
             Self::NotRoot => "run it with sudo",
             Self::OtherPrefix { .. } => "leave out --prefix",
             Self::Older { .. } => "--allow-downgrade permits it",
-            Self::Unchecked { .. } => {
-                "you can only roll back to such a version while the upgrade is on hold; \
-                 see docs/operations/upgrade.md (packages install it under /usr/share/doc/jaco)"
-            }
             Self::NoDaemon(_) | Self::NoPrefix(_) => {
                 "start it, or install the release with its install.sh"
             }

@@ -6,8 +6,8 @@ use std::{
     time::Duration,
 };
 
-use jaco_client::{Client, Error, ErrorCode, context::DaemonPaths};
-use jaco_model::model::{ClusterStatus, NodeName, NodeStatus, NodeVersion};
+use jaco_client::{Client, Error, context::DaemonPaths};
+use jaco_model::model::{NodeName, NodeVersion};
 use tokio::{
     signal::unix::{SignalKind, signal},
     time::timeout,
@@ -191,41 +191,13 @@ async fn ask(socket: &Path) -> Result<RunningDaemon, Error> {
         // Without a cluster, it has no work to do.
         return Ok(RunningDaemon { pid: 0, version, is_member: false, not_ready: None });
     };
-    let not_ready = match client.node_upgrade(&node).await {
-        Ok(upgrade) => upgrade.not_ready,
-        Err(error) if error.code() == Some(ErrorCode::VersionMismatch) => infer_not_ready(&status),
-        Err(error) => return Err(error),
-    };
+    let not_ready = client.node_upgrade(&node).await?.not_ready;
     Ok(RunningDaemon { pid: 0, version, is_member: true, not_ready })
-}
-
-/// Returns the reason why a node of version 0.1.0 is not ready. It does not tell that itself. But it writes its version to the
-/// state only after it has caught up with a leader.
-fn infer_not_ready(status: &ClusterStatus) -> Option<String> {
-    if status.leader.is_none() {
-        return Some("the node has no contact with a leader".to_owned());
-    }
-    let member = status.members.iter().find(|member| member.name.as_str() == status.node);
-    let Some(member) = member.filter(|member| member.version == status.version) else {
-        return Some("the cluster does not know yet that the node has started".to_owned());
-    };
-    let reason = member.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
-    match member.status {
-        NodeStatus::Joining
-        | NodeStatus::Degraded
-        | NodeStatus::IsolationUnavailable
-        | NodeStatus::Down => Some(format!("the node is {}{reason}", member.status)),
-        NodeStatus::Ready | NodeStatus::Cordoned | NodeStatus::Draining | NodeStatus::Leaving => {
-            None
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use std::{fs, os::unix::net::UnixListener};
-
-    use jaco_model::model::{MemberStatus, NodeId, RaftRole};
 
     use super::*;
 
@@ -250,42 +222,5 @@ mod tests {
         let running = LocalDaemon::find(None, &env).await;
         let pid = running.process.map(|process| process.pid);
         assert_eq!((running.socket, pid), (socket, i32::try_from(std::process::id()).ok()));
-    }
-
-    #[test]
-    fn an_old_node_is_ready_when_the_cluster_knows_its_version() {
-        let member = MemberStatus {
-            id: NodeId(1),
-            name: "a".parse().unwrap(),
-            address: "10.0.0.1:7000".parse().unwrap(),
-            status: NodeStatus::Cordoned,
-            reason: None,
-            role: RaftRole::Leader,
-            lag: None,
-            last_contact_ms: None,
-            version: "0.1.0".to_owned(),
-        };
-        let ready = ClusterStatus {
-            initialized: true,
-            node: "a".to_owned(),
-            version: "0.1.0".to_owned(),
-            leader: Some("a".parse().unwrap()),
-            members: vec![member],
-            ..ClusterStatus::default()
-        };
-        assert_eq!(infer_not_ready(&ready), None);
-        let reason_after = |change: &dyn Fn(&mut ClusterStatus)| {
-            let mut status = ready.clone();
-            change(&mut status);
-            infer_not_ready(&status).unwrap()
-        };
-        assert!(reason_after(&|status| status.leader = None).contains("leader"));
-        let restarted = reason_after(&|status| status.members[0].version = "0.1.1".to_owned());
-        assert!(restarted.contains("has started"), "{restarted}");
-        let degraded = reason_after(&|status| {
-            status.members[0].status = NodeStatus::Degraded;
-            status.members[0].reason = Some("no engine".to_owned());
-        });
-        assert_eq!(degraded, "the node is degraded: no engine");
     }
 }

@@ -14,8 +14,6 @@ use tokio::{process::Command, time::timeout};
 use super::{error::UpgradeError, install::PROGRAMS, version::parse_output};
 use crate::daemon_start::DaemonStart;
 
-/// Exit code of programs that do not know one of their arguments.
-const USAGE_ERROR: i32 = 2;
 /// Number of attempts to run a program that another process may still have open, because it was just written.
 const MAX_STARTS: u32 = 20;
 const START_RETRY_DELAY: Duration = Duration::from_millis(10);
@@ -64,13 +62,13 @@ impl OtherVersion<'_> {
         }
     }
 
-    /// Checks that the daemon can read the data. Returns false if its version cannot tell.
-    pub(super) async fn check_data(&self) -> Result<bool, UpgradeError> {
+    /// Checks that the daemon can read the data.
+    pub(super) async fn check_data(&self) -> Result<(), UpgradeError> {
         let output = self.run("jacod", &self.with("--check-data")).await?;
-        match output.status.code() {
-            Some(0) => Ok(true),
-            Some(USAGE_ERROR) => Ok(false),
-            _ => Err(failed("jacod", format!("refuses the data: {}", end(&output)))),
+        if output.status.success() {
+            Ok(())
+        } else {
+            Err(failed("jacod", format!("refuses the data: {}", end(&output))))
         }
     }
 

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use jaco_model::model::{NodeVersion, UpgradeOutcome, UpgradeRecord};
 
 use super::{
-    decide::{CandidateVersion, describe, permit, stays_held, version_to_hold},
+    decide::{describe, permit, stays_held, version_to_hold},
     error::UpgradeError,
     host::{RunningDaemon, TimeLimits, UpgradeStage, UpgradedHost},
     install::{Installation, StagedVersion},
@@ -94,8 +94,7 @@ impl<H: UpgradedHost> HostUpgrade<'_, H> {
             Ok(daemon) => daemon,
             Err(cause) => return self.refuse(record, cause).await,
         };
-        let prepared = match self.prepare(&daemon, readable.as_deref(), interrupted.as_ref()).await
-        {
+        let prepared = match self.prepare(&daemon, interrupted.as_ref()).await {
             Ok(prepared) => prepared,
             Err(cause) => return self.refuse(record, cause).await,
         };
@@ -155,12 +154,10 @@ impl<H: UpgradedHost> HostUpgrade<'_, H> {
         }
     }
 
-    /// Gets the other version and checks it. Only adds a temporary directory. `readable` is the earliest version that can
-    /// read the data, if that is known.
+    /// Gets the other version and checks it. Only adds a temporary directory.
     async fn prepare(
         &self,
         daemon: &RunningDaemon,
-        readable: Option<&str>,
         interrupted: Option<&StoredUpgradeRecord>,
     ) -> Result<Prepared, UpgradeError> {
         let (directory, files) = match &self.options.source {
@@ -185,10 +182,9 @@ impl<H: UpgradedHost> HostUpgrade<'_, H> {
         let version = other.version().await?;
         if !is_same_build(&version, &daemon.version) {
             other.check_config().await?;
-            let has_checked_data = other.check_data().await?;
-            let candidate = CandidateVersion { version: &version, has_checked_data };
+            other.check_data().await?;
             let allow_downgrade = self.options.allow_downgrade || self.options.source.is_none();
-            permit(candidate, &daemon.version, allow_downgrade, readable)?;
+            permit(&version, &daemon.version, allow_downgrade)?;
             self.host.reached(UpgradeStage::Checked).await;
         }
         Ok(Prepared { version, files })
@@ -328,7 +324,7 @@ impl<H: UpgradedHost> HostUpgrade<'_, H> {
         record.upgrade.outcome = UpgradeOutcome::Succeeded;
         let record = self.finish(record, None).await?;
         if !record.held {
-            // The daemon does the same when it sees the record. But one of 0.1.0 does not know the file.
+            // The daemon does the same when it sees the record, unless it is stopped before.
             let _ = self.state.hold(None);
         }
         // The next upgrade tries it again.

@@ -55,11 +55,6 @@ impl Version {
         Self { number, answer: None, check_config: ":", check_data: ":", daemon: None }
     }
 
-    /// The first version, which cannot check the data.
-    pub(super) fn old() -> Self {
-        Self { check_data: "exit 2", ..Self::new(OLD) }
-    }
-
     fn script(self, program: &str) -> String {
         let Self { number, answer, check_config, check_data, daemon } = self;
         let version = match answer {

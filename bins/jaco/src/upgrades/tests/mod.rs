@@ -29,7 +29,7 @@ async fn refused(host: &TestHost, options: HostUpgradeOptions) -> (String, Optio
 
 #[tokio::test]
 async fn a_release_replaces_both_programs() {
-    let host = TestHost::new(Version::old(), Version::new(NEW));
+    let host = TestHost::new(Version::new(OLD), Version::new(NEW));
     let record = host.upgrade(host.options()).await.unwrap();
     assert_eq!(record.upgrade.message, "jaco 0.1.1 runs now, instead of 0.1.0");
     assert_eq!(
@@ -47,9 +47,8 @@ async fn a_release_replaces_both_programs() {
     let record = host.upgrade(back(&host)).await.unwrap();
     assert_eq!(record.upgrade.message, "jaco 0.1.1 runs now, instead of 0.1.2");
     assert_eq!(host.installed_version(), NEW);
-    // Going back again leads to 0.1.0, which cannot tell if it knows the data.
-    let failure = host.upgrade(back(&host)).await.unwrap_err();
-    assert!(failure.record.upgrade.message.contains("0.1.0 may be unable to read"), "{failure:?}");
+    host.upgrade(back(&host)).await.unwrap();
+    assert_eq!(host.installed_version(), OLD);
 }
 
 #[tokio::test]
@@ -64,7 +63,7 @@ async fn a_way_back_has_time_until_a_daemon_that_hangs_has_ended() {
 
 #[tokio::test]
 async fn a_check_changes_nothing() {
-    let host = TestHost::new(Version::old(), Version::new(NEW));
+    let host = TestHost::new(Version::new(OLD), Version::new(NEW));
     let before = host.files();
     let options = HostUpgradeOptions { check: true, ..host.options() };
     let record = host.upgrade(options.clone()).await.unwrap();
@@ -76,7 +75,7 @@ async fn a_check_changes_nothing() {
 
 #[tokio::test]
 async fn a_release_that_is_not_signed_is_refused() {
-    let host = TestHost::new(Version::old(), Version::new(NEW));
+    let host = TestHost::new(Version::new(OLD), Version::new(NEW));
     let before = host.files();
     let verification = Some(ErrorCode::UpgradeVerificationFailed);
     host.damage("jaco.tar.gz");
@@ -99,7 +98,7 @@ async fn a_release_that_is_not_signed_is_refused() {
 
 #[tokio::test]
 async fn a_node_that_is_not_ready_stays_as_it_is() {
-    let old = Version { daemon: Some("echo 0.1.0 no leader"), ..Version::old() };
+    let old = Version { daemon: Some("echo 0.1.0 no leader"), ..Version::new(OLD) };
     let host = TestHost::new(old, Version::new(NEW));
     let failure = host.upgrade(host.options()).await.unwrap_err();
     let expected = "jaco 0.1.0 still runs: the node must be ready first: no leader";
@@ -111,7 +110,7 @@ async fn a_node_that_is_not_ready_stays_as_it_is() {
 async fn a_version_that_fails_a_check_is_refused() {
     let new = Version::new(NEW);
     let broken = |answer| Version { answer: Some(answer), ..new };
-    let host = TestHost::new(Version::old(), new);
+    let host = TestHost::new(Version::new(OLD), new);
     let before = host.files();
     for (version, expected) in [
         (broken("echo broken >&2; exit 3"), "broken"),
@@ -131,7 +130,7 @@ async fn a_version_that_fails_a_check_is_refused() {
 #[tokio::test]
 async fn a_program_that_hangs_is_given_up() {
     let new = Version { answer: Some("exec sleep 60"), ..Version::new(NEW) };
-    let mut host = TestHost::new(Version::old(), new);
+    let mut host = TestHost::new(Version::new(OLD), new);
     host.answer_timeout = Duration::from_millis(500);
     let (line, _) = refused(&host, host.options()).await;
     assert!(line.contains("does not answer"), "{line}");
@@ -148,7 +147,7 @@ async fn the_old_version_returns_if_the_new_one_does_not_become_ready() {
         ("echo 0.1.1 its network is being checked", "its network is being checked"),
         ("echo 0.1.1 alone", "does not know the cluster"),
     ] {
-        let host = TestHost::new(Version::old(), Version { daemon: Some(daemon), ..new });
+        let host = TestHost::new(Version::new(OLD), Version { daemon: Some(daemon), ..new });
         let (line, code) = refused(&host, host.options()).await;
         assert!(line.starts_with("jaco 0.1.0 runs again") && line.contains(expected), "{line}");
         assert_eq!(code, Some(ErrorCode::UpgradeFailed));
@@ -163,14 +162,8 @@ async fn the_old_version_returns_if_the_new_one_does_not_become_ready() {
 }
 
 #[tokio::test]
-async fn the_first_version_returns_only_while_the_data_is_held_for_it() {
-    let host = TestHost::new(Version::old(), Version::new(NEW));
-    host.upgrade(host.options()).await.unwrap();
-    let failure = host.upgrade(back(&host)).await.unwrap_err();
-    assert!(failure.record.upgrade.message.contains("may be unable to read the data"));
-    assert_eq!(host.installed_version(), NEW);
-
-    let host = TestHost::new(Version::old(), Version::new(NEW));
+async fn a_hold_lasts_until_the_node_is_back_at_the_held_version() {
+    let host = TestHost::new(Version::new(OLD), Version::new(NEW));
     let held = HostUpgradeOptions { hold: true, user: None, ..host.options() };
     assert!(host.upgrade(held).await.unwrap().held);
     assert_eq!(host.state().held_version().unwrap().as_deref(), Some(OLD));
@@ -179,7 +172,7 @@ async fn the_first_version_returns_only_while_the_data_is_held_for_it() {
     assert!(host.upgrade(host.options()).await.unwrap().held);
     assert_eq!(host.state().held_version().unwrap().as_deref(), Some(OLD));
     host.upgrade(back(&host)).await.unwrap();
-    host.release(Version::old());
+    host.release(Version::new(OLD));
     let options = HostUpgradeOptions { allow_downgrade: true, ..host.options() };
     host.upgrade(options).await.unwrap();
     assert_eq!(
@@ -234,7 +227,7 @@ async fn continue_after_kill(host: &TestHost, step: usize, reboots: bool) -> Sto
 
 #[tokio::test]
 async fn a_request_of_the_cluster_waits_for_another_upgrade() {
-    let host = TestHost::new(Version::old(), Version::new(NEW));
+    let host = TestHost::new(Version::new(OLD), Version::new(NEW));
     let lock = host.state().lock(IfBusy::Fail).await.unwrap();
     let failure = host.upgrade(host.options()).await.unwrap_err();
     assert!(matches!(failure.cause, UpgradeError::Busy), "{}", failure.cause);
@@ -245,7 +238,7 @@ async fn a_request_of_the_cluster_waits_for_another_upgrade() {
 
 #[tokio::test]
 async fn nothing_is_replaced_if_the_record_cannot_be_written() {
-    let host = TestHost::new(Version::old(), Version::new(NEW));
+    let host = TestHost::new(Version::new(OLD), Version::new(NEW));
     let before = host.files();
     // A file cannot replace a directory.
     fs::create_dir_all(host.path("data/upgrade/record.json")).unwrap();
@@ -256,7 +249,7 @@ async fn nothing_is_replaced_if_the_record_cannot_be_written() {
 
 #[tokio::test]
 async fn files_that_a_killed_upgrade_has_not_finished_are_never_used() {
-    let host = TestHost::new(Version::old(), Version::new(NEW));
+    let host = TestHost::new(Version::new(OLD), Version::new(NEW));
     let versions = host.path("usr/lib/jaco/versions");
     for unfinished in [".new", ".copy"] {
         fs::create_dir_all(versions.join(unfinished)).unwrap();
@@ -281,7 +274,7 @@ async fn a_host_is_whole_after_a_kill_at_any_step() {
     for reboots in [false, true] {
         let mut step = 0;
         loop {
-            let mut host = TestHost::new(Version::old(), Version::new(NEW));
+            let mut host = TestHost::new(Version::new(OLD), Version::new(NEW));
             if !host.kill_upgrade(host.options(), step).await {
                 break;
             }
@@ -299,7 +292,7 @@ async fn a_host_is_whole_after_a_kill_while_the_old_version_returns() {
     for reboots in [false, true] {
         let mut step = 0;
         loop {
-            let mut host = TestHost::new(Version::old(), broken);
+            let mut host = TestHost::new(Version::new(OLD), broken);
             if !host.kill_upgrade(host.options(), step).await {
                 break;
             }

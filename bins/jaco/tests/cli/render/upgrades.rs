@@ -11,8 +11,8 @@ use super::{jaco, members::node_b};
 const URL: &str = "https://example.com/jaco-0.1.1-linux-x86_64.tar.gz";
 const HELD: &str = "0.1.0+runs.0.1.1.ab12cd34ef56";
 
-/// Returns three nodes of version 0.1.0. The first one leads and answers. These nodes can upgrade themselves.
-fn three(able: &[&str]) -> FakeCluster {
+/// Returns three nodes of version 0.1.0. The first one leads and answers.
+fn three() -> FakeCluster {
     let fake = FakeCluster::default();
     fake.edit(|t| {
         t.cluster.node = "node-a".into();
@@ -25,14 +25,13 @@ fn three(able: &[&str]) -> FakeCluster {
                 summary.set_role(pb::RaftRole::Leader);
             }
             t.nodes.push(summary);
-        }
-        for name in able {
+
             let upgrade = pb::NodeUpgrade {
-                node: (*name).into(),
+                node: name.into(),
                 version: "0.1.0".into(),
                 ..Default::default()
             };
-            t.upgrades.insert((*name).into(), upgrade);
+            t.upgrades.insert(name.into(), upgrade);
         }
     });
     fake
@@ -44,7 +43,7 @@ fn next_versions(fake: &FakeCluster, versions: &[&str]) {
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_is_upgraded_and_returns_to_the_version_before() {
-    let fake = three(&["node-a", "node-b", "node-c"]);
+    let fake = three();
     next_versions(&fake, &[HELD; 3]);
     let text = jaco(&fake, &["cluster", "upgrade", "--url", URL, "--hold"]).await;
     let expected = "node-b upgrades itself
@@ -83,7 +82,7 @@ node-a runs 0.1.0
 
 #[tokio::test(start_paused = true)]
 async fn an_upgrade_stops_when_a_node_fails_and_when_it_is_paused() {
-    let fake = three(&["node-a", "node-b", "node-c"]);
+    let fake = three();
     next_versions(&fake, &[HELD, "0.1.0"]);
     let text = jaco(&fake, &["cluster", "upgrade", "--url", URL]).await;
     for line in [
@@ -110,7 +109,7 @@ async fn an_upgrade_stops_when_a_node_fails_and_when_it_is_paused() {
 
 #[tokio::test(start_paused = true)]
 async fn the_operator_upgrades_nodes_that_cannot_do_it() {
-    let fake = three(&[]);
+    let fake = three();
     let operator = async {
         for name in ["node-b", "node-c", "node-a"] {
             let is_next = || {

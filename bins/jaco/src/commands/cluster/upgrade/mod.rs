@@ -119,9 +119,7 @@ pub async fn run(args: UpgradeArgs, client: &Client, out: &mut Output) -> Result
             upgrade(url, &options, client, out).await
         }
         Some(UpgradeCommand::Pause) => {
-            if !set_mode(UpgradeMode::Paused, client).await? {
-                return Err(Error::UpgradeNotPaused);
-            }
+            set_mode(UpgradeMode::Paused, client).await?;
             out.say(
                 "the upgrade will pause after the current node; \
                  run `jaco cluster upgrade resume` to continue",
@@ -175,20 +173,19 @@ async fn find_last_release(client: &Client) -> Result<ReleaseUrl, Error> {
     newest.map(|(_, url)| url).ok_or_else(|| Error::ValueMissing { key: "--url".to_owned() })
 }
 
-/// Stores the operator's decision on all nodes, where every command that upgrades the cluster finds it. Returns false if no
-/// node has stored it: earlier versions do not know the request.
-async fn set_mode(mode: UpgradeMode, client: &Client) -> Result<bool, Error> {
+/// Stores the operator's decision on all nodes that respond, where every command that upgrades the
+/// cluster finds it.
+async fn set_mode(mode: UpgradeMode, client: &Client) -> Result<(), Error> {
     let nodes = client.nodes().await?;
-    let mut is_set = false;
-    for result in join_all(nodes.iter().map(|n| client.set_upgrade_mode(&n.node.name, mode))).await
-    {
-        match result.map_err(|error| (error.code(), error)) {
-            Ok(_) => is_set = true,
-            Err((Some(ErrorCode::VersionMismatch | ErrorCode::NodeUnreachable), _)) => {}
-            Err((_, error)) => return Err(error.into()),
+    let changes = nodes.iter().map(|summary| client.set_upgrade_mode(&summary.node.name, mode));
+    for result in join_all(changes).await {
+        if let Err(error) = result
+            && error.code() != Some(ErrorCode::NodeUnreachable)
+        {
+            return Err(error.into());
         }
     }
-    Ok(is_set)
+    Ok(())
 }
 
 /// Ends the upgrade on all nodes, if they run the same version.

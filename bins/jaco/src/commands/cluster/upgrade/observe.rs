@@ -10,7 +10,7 @@ use jaco_model::{
 /// The status of a node, and its place in the cluster.
 #[derive(Debug, Clone)]
 pub(super) struct ObservedNode {
-    /// Without mode and last upgrade if the node does not report them.
+    /// Without mode and last upgrade if the node does not respond.
     pub(super) upgrade: NodeUpgrade,
     pub(super) role: RaftRole,
     /// As in its facts.
@@ -37,15 +37,10 @@ async fn observe(
             let not_ready = upgrade.not_ready.take();
             (Some(upgrade), not_ready)
         }
-        Err(error) => match error.code() {
-            // This node, or the one that answers, does not know the call. Earlier versions report their listeners when they
-            // do their work.
-            Some(ErrorCode::VersionMismatch) => {
-                (None, client.node(&node.name).await?.listeners_unknown)
-            }
-            Some(ErrorCode::NodeUnreachable) => (None, Some("it does not answer".to_owned())),
-            _ => return Err(error),
-        },
+        Err(error) if error.code() == Some(ErrorCode::NodeUnreachable) => {
+            (None, Some("it does not answer".to_owned()))
+        }
+        Err(error) => return Err(error),
     };
     let upgrade = reported.unwrap_or_else(|| NodeUpgrade {
         node: node.name.clone(),

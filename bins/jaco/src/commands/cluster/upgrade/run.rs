@@ -223,7 +223,7 @@ impl<'a> ClusterUpgrade<'a> {
         };
         if let Err(error) = started {
             match error.code() {
-                Some(ErrorCode::VersionMismatch | ErrorCode::UpgradeUnavailable) => {
+                Some(ErrorCode::UpgradeUnavailable) => {
                     self.waiting = None;
                     self.asked.insert(name, UpgradeExecutor::Operator);
                     return Ok(());
