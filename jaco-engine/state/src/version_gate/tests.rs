@@ -1,6 +1,6 @@
 use jaco_model::model::{
     Actor, Assignment, AuditKind, Availability, Digest, Intent, NodeCondition, NodeFacts, NodeId,
-    Report, Span, Timestamp,
+    ProblemKind, ProblemSubject, Report, Span, Timestamp,
 };
 
 use super::*;
@@ -10,6 +10,7 @@ use crate::{
         SetAvailability, SetSetting, UpdateNode, encode,
     },
     scheduler::drain::remaining_replicas,
+    summary::problems::find_symptoms,
     testing::{
         CURRENT_VERSION,
         builders::{self, Stack},
@@ -119,6 +120,21 @@ fn a_cluster_with_an_outdated_member_only_reports() {
              but b runs 0.1.2"
         );
     }
+}
+
+#[test]
+fn an_outdated_member_is_a_problem_but_a_member_of_0_1_3_is_not() {
+    let find = |world: World| find_symptoms(world.state(), world.now());
+    assert!(find(cluster("0.1.3")).is_empty());
+
+    let problem = find(cluster("0.1.2")).remove(0).problem;
+    assert_eq!(problem.kind, ProblemKind::NodeOutdated);
+    assert_eq!(problem.about(), Some(ProblemSubject::Versions));
+    assert_eq!(
+        problem.cause,
+        "every node needs JACO 0.1.3 or later, but b runs 0.1.2; \
+         upgrade b to 0.1.3, or remove it with `jaco node remove b`"
+    );
 }
 
 #[test]

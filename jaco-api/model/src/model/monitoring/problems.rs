@@ -61,6 +61,8 @@ named_enum! {
         StateDiffers = "state_differs",
         /// A node does not delete a volume or a copy that was removed.
         DeletionStuck = "deletion_stuck",
+        /// A node is too old for the others, so the cluster accepts no changes.
+        NodeOutdated = "node_outdated",
     }
 }
 

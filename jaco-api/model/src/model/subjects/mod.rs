@@ -105,6 +105,8 @@ pub enum ProblemSubject {
     ReplacedData(VolumeId),
     /// The copies that a node must delete.
     DeletedCopies(NodeName),
+    /// The versions of the nodes.
+    Versions,
 }
 
 impl ProblemSubject {
@@ -122,6 +124,7 @@ impl fmt::Display for ProblemSubject {
             Self::Leader => write!(f, "cluster/leader"),
             Self::ClusterBackup => write!(f, "cluster/backup"),
             Self::FloatingAddress => write!(f, "cluster/floating-address"),
+            Self::Versions => write!(f, "cluster/versions"),
             Self::DnsRecords => write!(f, "cluster/dns-records"),
             Self::Repo(repo) => write!(f, "repo/{repo}"),
             Self::CommitStatuses(repo) => write!(f, "forge/{repo}"),

@@ -31,6 +31,7 @@ impl ProblemSubject {
             ("cluster", "backup") => ProblemSubject::ClusterBackup,
             ("cluster", "floating-address") => ProblemSubject::FloatingAddress,
             ("cluster", "dns-records") => ProblemSubject::DnsRecords,
+            ("cluster", "versions") => ProblemSubject::Versions,
             ("node", _) => ProblemSubject::Node(name.parse().ok()?),
             ("disk", _) => ProblemSubject::Disk(name.parse().ok()?),
             ("rollout", _) => ProblemSubject::Rollout(name.parse().ok()?),

@@ -1,4 +1,4 @@
-//! Finds the problems of certificates and notification targets.
+//! Finds the problems of certificates, notification targets and versions.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use jaco_model::model::{
 };
 
 use super::Symptom;
-use crate::{state::State, summary};
+use crate::{state::State, summary, version_gate::OutdatedMembers};
 
 /// A certificate is about to expire within this time, or within a sixth of a shorter life.
 const EXPIRY_WARNING: Duration = Duration::from_hours(14 * 24);
@@ -92,4 +92,13 @@ pub(super) fn check_targets(state: &State) -> Vec<Symptom> {
         found.push(symptom);
     }
     found
+}
+
+/// The version gate keeps this problem out of the log, so it has no record and sends no message.
+pub(super) fn check_versions(state: &State, now: Timestamp) -> Option<Symptom> {
+    let members = OutdatedMembers::find(state)?;
+    let title = "The cluster accepts no changes".to_owned();
+    let cause = format!("{members}; {}", members.advise());
+    let symptom = Symptom::new(ProblemKind::NodeOutdated, ProblemSubject::Versions, title, now);
+    Some(symptom.with_advice(cause, OperatorAction::ShowCluster).critical_if(true))
 }

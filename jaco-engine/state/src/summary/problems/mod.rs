@@ -209,6 +209,7 @@ pub fn find_symptoms(state: &State, now: Timestamp) -> Vec<Symptom> {
     all.extend(deletions::check_deletions(state, now));
     all.extend(cluster::check_certificates(state, now));
     all.extend(cluster::check_targets(state));
+    all.extend(cluster::check_versions(state, now));
     all.extend(edge::check_edge(state, now));
     all.extend(repos::check_repos(state, now));
     all.extend(volumes::check_volumes(state, now));
