@@ -23,7 +23,6 @@ mod doctor;
 mod domain;
 mod edge;
 mod exec;
-mod feature;
 mod file;
 mod foreign_text;
 mod frontend;
@@ -103,7 +102,6 @@ pub use domain::{Domain, InvalidDomain};
 pub use edge::settings::EdgeSettings;
 pub use edge::{DnsRecordsStatus, EdgeStatus, FloatingAddressStatus, TrafficExclusion};
 pub use exec::{ExecCommand, PathInfo, PathKind, Signal, TerminalSize};
-pub use feature::Feature;
 pub use file::{
     FileContent, FileId, FileKind, FileMount, FileSource, FileSummary, MAX_CONTENT_BYTES,
     MAX_FILE_BYTES, NamedFile,

@@ -12,15 +12,13 @@ use jaco_model::{
 use jaco_state::{
     command::{
         Command, DeleteDeployment, RestartDeployment, RollbackDeployment, ScaleDeployment,
-        SetStopped, can_remove_left_volumes, has_left_volumes,
+        SetStopped, has_left_volumes,
     },
     seal::{self, Keyring},
     state::{State, StoredRevision, StoredService},
 };
 
-use super::{
-    OUTDATED_NODES_HINT, dumps, permit_change, rollback_target::previous_revision, sealing,
-};
+use super::{dumps, permit_change, rollback_target::previous_revision, sealing};
 
 /// Maximum number of replicas of one service.
 const MAX_REPLICAS: u32 = 10_000;
@@ -59,11 +57,6 @@ pub fn delete(
     } else if !volumes {
         let hint = format!("`jaco delete {deployment} --volumes` removes its remaining volumes");
         return Err(missing_deployment(&deployment).with("hint", hint));
-    } else if !can_remove_left_volumes(state) {
-        let message = "some nodes run a version that cannot remove volumes of deleted deployments";
-        return Err(
-            ApiError::new(ErrorCode::VersionMismatch, message).with("hint", OUTDATED_NODES_HINT)
-        );
     }
     Ok(Command::DeleteDeployment(DeleteDeployment { deployment, volumes }))
 }

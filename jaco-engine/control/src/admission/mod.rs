@@ -63,7 +63,6 @@ pub(crate) use permit::permit_unlimited;
 pub use permit::{permit_change, permit_role};
 pub use rollback_target::revisions_with_images;
 pub use setting::set;
-pub(crate) use shared::require_feature;
 pub(crate) use tasks::{TaskRequest, TaskSource};
 pub use token::{TokenRequest, issue, revoke};
 pub(crate) use traefik::{set_traefik_config, show_traefik_config, warn_about_outdated_routes};
@@ -90,7 +89,3 @@ pub use volumes::{
 pub(crate) use volumes::{Inventories, StorageFacts, find_rollback_hazards, list_archive};
 
 pub use jaco_state::state::covers;
-
-/// The advice if some nodes are too old for a request. A node that can still return to an earlier version counts as that one.
-pub(crate) const OUTDATED_NODES_HINT: &str =
-    "upgrade every node, and finish the upgrade; `jaco node list` shows their versions";

@@ -3,11 +3,9 @@
 use jaco_manifest::Diagnostic;
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{DeploymentDefinition, FailoverPolicy, Feature, NetworkName},
+    model::{DeploymentDefinition, FailoverPolicy, NetworkName},
 };
 use jaco_state::state::State;
-
-use super::OUTDATED_NODES_HINT;
 
 /// Warns about services of a manifest that have the same name as another in a shared network.
 pub(super) fn find_duplicate_names(
@@ -73,15 +71,6 @@ pub(super) fn refuse_failover_without_majority(
             .with("hint", "add nodes, or use only `copy`"));
     }
     Ok(())
-}
-
-/// Fails with `version_mismatch` unless all nodes support a feature.
-pub(crate) fn require_feature(state: &State, feature: Feature, what: &str) -> Result<(), ApiError> {
-    if state.supports(feature) {
-        return Ok(());
-    }
-    let message = format!("some nodes run a version that does not support {what}");
-    Err(ApiError::new(ErrorCode::VersionMismatch, message).with("hint", OUTDATED_NODES_HINT))
 }
 
 /// Refuses a route that another deployment has. Sharing its domain would not help.

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use jaco_model::{
     error::ErrorCode,
     model::{
-        Deployment, DeploymentName, DeploymentPhase, Feature, Intent, Replica, RevisionOrigin,
-        Rollout, RolloutPhase, ServiceName, Timestamp, Volume,
+        Deployment, DeploymentName, DeploymentPhase, Intent, Replica, RevisionOrigin, Rollout,
+        RolloutPhase, ServiceName, Timestamp, Volume,
     },
 };
 
@@ -14,7 +14,7 @@ use super::{
     cron, delete::can_remove_left_volumes, rejection::Rejection, volumes::records::name_volumes,
 };
 use crate::state::{
-    RevisionContent, State, StoredRevision, StoredService, Transaction, was_rolled_back,
+    RevisionContent, Rules, State, StoredRevision, StoredService, Transaction, was_rolled_back,
 };
 
 /// Returns the deployment with this name.
@@ -177,7 +177,7 @@ pub(super) fn put_revision(
         revision.translated_with = original.translated_with;
         revision.commit.clone_from(&original.commit);
     }
-    if tx.view().supports(Feature::AccessRules) {
+    if tx.view().follows(Rules::V0_1_2) {
         tx.put_owners(tx.view().contested_owners(&deployment.name, &revision));
     }
     tx.put_revision(&deployment.name, revision);
@@ -212,7 +212,7 @@ pub(super) fn next_rollout_unless_stopped(
     at: Timestamp,
 ) -> Option<Rollout> {
     let is_stopped = deployment.phase == DeploymentPhase::Stopped;
-    if is_stopped && state.supports(Feature::RollbackTargets) {
+    if is_stopped && state.follows(Rules::V0_1_1) {
         return None;
     }
     next_rollout(state, deployment, services, number, at)
@@ -259,7 +259,7 @@ fn adds_service(
     services: &BTreeMap<ServiceName, StoredService>,
 ) -> bool {
     let name = &deployment.name;
-    state.supports(Feature::WatchedRollouts)
+    state.follows(Rules::V0_1_2)
         && services.iter().any(|(service, planned)| {
             planned.schedule.cron.is_none() && state.active_service(name, service).is_none()
         })
@@ -315,7 +315,6 @@ fn last_good_revision(state: &State, deployment: &Deployment) -> u64 {
         _ => in_force,
     };
     // The rollout of a rollback begins at the revision that failed, and scaling hides where the one in force comes from.
-    let has_failed =
-        state.supports(Feature::RollbackTargets) && was_rolled_back(state, &deployment.name, good);
+    let has_failed = state.follows(Rules::V0_1_1) && was_rolled_back(state, &deployment.name, good);
     if has_failed { in_force } else { good }
 }

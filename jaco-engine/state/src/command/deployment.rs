@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
-        AuditKind, Deployment, DeploymentName, DeploymentPhase, Digest, Feature, NetworkName,
-        NetworkSpec, RevisionOrigin, RolloutPhase, RouteDefinition, Sealed, ServiceDefinition,
-        ServiceName, VolumeName, VolumeSpec,
+        AuditKind, Deployment, DeploymentName, DeploymentPhase, Digest, NetworkName, NetworkSpec,
+        RevisionOrigin, RolloutPhase, RouteDefinition, Sealed, ServiceDefinition, ServiceName,
+        VolumeName, VolumeSpec,
     },
     pb,
 };
@@ -17,7 +17,7 @@ use super::{
     updates::data_rollback,
 };
 use crate::state::{
-    RevisionContent, StoredRevision, StoredService, Transaction, payload,
+    RevisionContent, Rules, StoredRevision, StoredService, Transaction, payload,
     row::{Row, named_keys, required, text_keys},
 };
 
@@ -120,7 +120,7 @@ impl ApplyDeployment {
         if let Some(rollout) = row.rollout.as_mut()
             && (rollout.phase == RolloutPhase::RollingBack
                 || (rollout.phase == RolloutPhase::Failed && rollout.failures.is_empty()))
-            && tx.view().supports(Feature::ProblemRecords)
+            && tx.view().follows(Rules::V0_1_3)
         {
             rollout.reason = None;
         }

@@ -6,7 +6,7 @@ use jaco_model::{
     convert::{InvalidMessage, parse},
     error::ErrorCode,
     model::{
-        AuditKind, Deployment, DeploymentName, DeploymentPhase, Feature, FileId, NamedFile, Sealed,
+        AuditKind, Deployment, DeploymentName, DeploymentPhase, FileId, NamedFile, Sealed,
         ServiceName,
     },
     pb,
@@ -16,7 +16,7 @@ use super::{Outcome, rejection::Rejection, restart};
 use crate::{
     registry_login::registry_of,
     state::{
-        RevisionContent, State, StoredRevision, Transaction, needed_revisions, payload,
+        RevisionContent, Rules, State, StoredRevision, Transaction, needed_revisions, payload,
         row::{Row, required},
     },
 };
@@ -142,7 +142,7 @@ impl DeleteFile {
 /// Returns the registry of a secret that is a login. Earlier versions know only secrets, and every node must write the same
 /// events.
 fn login_at<'a>(state: &State, id: &FileId, patterns: &'a [String]) -> Option<&'a str> {
-    registry_of(id, patterns).filter(|_| state.supports(Feature::RegistryLogins))
+    registry_of(id, patterns).filter(|_| state.follows(Rules::V0_1_1))
 }
 
 /// Returns the revision in force and those that a rollout may go back to.

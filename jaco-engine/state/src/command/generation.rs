@@ -3,16 +3,15 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use jaco_model::model::{
-    DeploymentName, Feature, Intent, NodeId, Observation, Replica, ReplicaId, ReplicaState,
-    ServiceName,
+    DeploymentName, Intent, NodeId, Observation, Replica, ReplicaId, ReplicaState, ServiceName,
 };
 
 use super::{address, placing::bind_added_volumes, rejection::Rejection, sidecar, subnet};
-use crate::state::{State, StoredService, Transaction};
+use crate::state::{Rules, State, StoredService, Transaction};
 
 /// Returns whether the first replica that gets an added volume binds it to its node.
 pub(crate) fn binds_added_volumes(state: &State) -> bool {
-    state.supports(Feature::AddedVolumes)
+    state.follows(Rules::V0_1_1)
 }
 
 /// Creates the first generation of a replica.
@@ -83,7 +82,7 @@ fn forget_failed_fetches(
     deployment: &DeploymentName,
     concerned: impl Fn(&ServiceName) -> bool,
 ) {
-    if !tx.view().supports(Feature::ImageRefetch) {
+    if !tx.view().follows(Rules::V0_1_1) {
         return;
     }
     let has_failed = |replica: &Replica| {
@@ -109,7 +108,7 @@ pub(super) fn renew_failed(
     let follows_volumes = binds_added_volumes(tx.view());
 
     // The image may just have been delivered, long before the node's next attempt to fetch it.
-    let retries_images = tx.view().supports(Feature::JobDependencies);
+    let retries_images = tx.view().follows(Rules::V0_1_3);
     let lacks_image = |r: &Replica| {
         retries_images
             && r.observed.pull_failures > 0

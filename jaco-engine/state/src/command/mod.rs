@@ -56,7 +56,7 @@ pub use codec::{DecodeError, decode, decode_outcome, encode, encode_outcome};
 pub(crate) use cron::MAX_SCHEDULE_LEAD;
 pub use cron::StartScheduledRun;
 pub use delete::DeleteDeployment;
-pub use delete::{can_remove_left_volumes, has_left_volumes, has_other_user, keep_volumes};
+pub use delete::{has_left_volumes, has_other_user, keep_volumes};
 pub use deployment::ApplyDeployment;
 pub use edge::UpdateEdge;
 pub use file::{DeleteFile, SetFile};

@@ -4,9 +4,7 @@ use ipnet::IpNet;
 use jaco_model::{
     convert::InvalidMessage,
     error::ApiError,
-    model::{
-        AuditType, DeploymentName, Drill, DrillResult, DrillStage, Feature, PreviewSpec, Timestamp,
-    },
+    model::{AuditType, DeploymentName, Drill, DrillResult, DrillStage, PreviewSpec, Timestamp},
     pb,
 };
 use serde::{Deserialize, Serialize};
@@ -15,7 +13,7 @@ use super::{
     Command, DeleteDeployment, Outcome, content, delete::has_left_volumes, rejection::Rejection,
 };
 use crate::state::{
-    PreviewLease, State, Transaction, payload,
+    PreviewLease, Rules, State, Transaction, payload,
     row::{Row, from_json, json},
 };
 
@@ -45,7 +43,7 @@ impl UpdateMode {
         match self {
             Self::Maintain(name, allowed) => {
                 content::find_deployment(tx.view(), name)?;
-                let is_dated = allowed.is_some() && tx.view().supports(Feature::ProblemRecords);
+                let is_dated = allowed.is_some() && tx.view().follows(Rules::V0_1_3);
                 let since = is_dated.then(|| tx.view().maintenance_since(name).unwrap_or(tx.at()));
                 tx.edit_mode(name, |mode| {
                     mode.maintenance.clone_from(allowed);

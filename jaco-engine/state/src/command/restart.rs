@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use jaco_model::{
     convert::{InvalidMessage, parse},
-    model::{AuditKind, Deployment, DeploymentName, DeploymentPhase, Feature, ServiceName},
+    model::{AuditKind, Deployment, DeploymentName, DeploymentPhase, ServiceName},
     pb,
 };
 
 use super::{Outcome, content, cron, generation, rejection::Rejection, updates::data_rollback};
-use crate::state::{StoredRevision, Transaction, payload, row::Row};
+use crate::state::{Rules, StoredRevision, Transaction, payload, row::Row};
 
 /// Recreates the containers of the current revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl RestartDeployment {
         let services: Vec<_> =
             revision.services.keys().filter(|s| concerned(s)).map(ToString::to_string).collect();
         let mut row = Deployment::clone(&deployment);
-        if tx.view().supports(Feature::ProblemRecords) {
+        if tx.view().follows(Rules::V0_1_3) {
             cron::rewind_schedules(&mut row, tx.at(), concerned);
         }
         if self.services.is_empty() {

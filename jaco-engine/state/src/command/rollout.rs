@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 
 use jaco_model::model::{
-    AuditKind, Deployment, DeploymentName, Feature, RevisionOrigin, Rollout, RolloutPhase,
-    ServiceName,
+    AuditKind, Deployment, DeploymentName, RevisionOrigin, Rollout, RolloutPhase, ServiceName,
 };
 
 use super::{RolloutEnd, content, rejection::Rejection, volumes::kept_writers::keep_writers};
-use crate::state::{RevisionContent, StoredRevision, Transaction, UndoneUpdate, payload};
+use crate::state::{RevisionContent, Rules, StoredRevision, Transaction, UndoneUpdate, payload};
 
 /// Records when a service last took a step of the running rollout: `delay` counts from then.
 pub(super) fn note_step(tx: &mut Transaction<'_>, name: &DeploymentName, service: &ServiceName) {
@@ -75,7 +74,7 @@ fn complete(tx: &mut Transaction<'_>, deployment: Deployment, mut rollout: Rollo
     rollout.ended_at = Some(tx.at());
     if rollout.phase == RolloutPhase::RollingBack {
         rollout.phase = RolloutPhase::Failed;
-        if tx.view().supports(Feature::RollbackTargets) {
+        if tx.view().follows(Rules::V0_1_1) {
             rollout.failures.clear();
         }
     } else {
@@ -145,7 +144,7 @@ pub(super) fn set_undone_update(
     undone: Option<UndoneUpdate>,
 ) {
     let state = tx.view();
-    let row = state.deployment(name).filter(|_| state.supports(Feature::ProblemRecords));
+    let row = state.deployment(name).filter(|_| state.follows(Rules::V0_1_3));
     let applied = row.and_then(|row| state.revision_before_scaling(name, row.revision));
     let Some(applied) = applied.filter(|own| own.undone != undone) else { return };
 

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use jaco_model::model::{
     CertificateSource::{Acme, Imported},
-    Challenge, DeploymentName, Domain, Feature, IssuanceProgress, Sealed, StoredCertificate,
-    Timestamp, TlsMode,
+    Challenge, DeploymentName, Domain, IssuanceProgress, Sealed, StoredCertificate, Timestamp,
+    TlsMode,
 };
 
-use super::{State, Table};
+use super::{Rules, State, Table};
 
 /// The progress of a domain's certificate issuance.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -93,8 +93,8 @@ impl State {
     }
     /// Returns whether unused certificates are kept. Versions before 0.1.1 remove them, and all members must
     /// compute the same state.
-    pub fn keeps_unused_certificates(&self) -> bool {
-        self.supports(Feature::UnusedCertificates)
+    pub(crate) fn keeps_unused_certificates(&self) -> bool {
+        self.follows(Rules::V0_1_1)
     }
 
     /// Tells the same from one route: all routes of a domain have the same TLS mode.

@@ -4,11 +4,9 @@
 
 use std::sync::Arc;
 
-use jaco_model::model::{
-    Deployment, DeploymentName, Feature, RevisionOrigin, Rollout, ServiceName,
-};
+use jaco_model::model::{Deployment, DeploymentName, RevisionOrigin, Rollout, ServiceName};
 
-use super::{State, StoredRevision, StoredService, UndoneUpdate, needed_revisions};
+use super::{Rules, State, StoredRevision, StoredService, UndoneUpdate, needed_revisions};
 
 /// A stored revision and its version.
 #[derive(Debug)]
@@ -82,7 +80,7 @@ impl State {
         if excess == 0 {
             return Vec::new();
         }
-        if !self.supports(Feature::ContentHistory) {
+        if !self.follows(Rules::V0_1_1) {
             return numbers.into_iter().filter(|n| !kept.contains(n)).take(excess).collect();
         }
         kept.extend(&numbers[excess..]);

@@ -7,11 +7,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_model::model::{
-    Deployment, Feature, Node, NodeId, Replica, Subnet, SubnetKey, Timestamp, Volume,
-};
+use jaco_model::model::{Deployment, Node, NodeId, Replica, Subnet, SubnetKey, Timestamp, Volume};
 
-use super::{ReplicaVolume, State, Table, VolumeRecord};
+use super::{ReplicaVolume, Rules, State, Table, VolumeRecord};
 
 /// Number of raft indexes, and of positions of events, for each second since 1970.
 const POSITIONS_PER_SECOND: u64 = 1 << 20;
@@ -64,7 +62,7 @@ impl State {
     /// the backup.
     pub(crate) fn next_revision(&self, deployment: &Deployment) -> u64 {
         let is_new = deployment.created_at.0 / 1000 > self.incarnation();
-        if is_new && self.supports(Feature::FreshRevisions) {
+        if is_new && self.follows(Rules::V0_1_2) {
             return deployment.last_revision + 1;
         }
         self.next_number(deployment.last_revision)

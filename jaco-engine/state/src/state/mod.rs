@@ -37,7 +37,6 @@ mod tasks;
 mod traefik;
 mod transaction;
 mod updates;
-mod version;
 mod view;
 mod volumes;
 
@@ -115,7 +114,7 @@ pub struct Cluster {
     pub ca_key: Sealed,
     /// Creation time.
     pub created_at: Timestamp,
-    /// Stored for compatibility, and never consulted: [`State::supports`] decides from the versions of the nodes.
+    /// Stored for compatibility, and never consulted: [`State::rules`] decides from the versions of the nodes.
     pub feature_level: u32,
     /// Highest node number ever given out.
     pub last_node: u64,

@@ -4,11 +4,11 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_model::model::{
-    Deployment, DeploymentName, Feature, Intent, Mode, Protocol, Replica, ReplicaId, ReplicaState,
+    Deployment, DeploymentName, Intent, Mode, Protocol, Replica, ReplicaId, ReplicaState,
     RevisionOrigin, Rollout, RolloutPhase, ServiceName, Slot,
 };
 
-use super::{State, StoredRevision, StoredService};
+use super::{Rules, State, StoredRevision, StoredService};
 
 /// Maximum number of ports that are compared between two versions. A service may publish thousands.
 const MAX_KNOWN_PORTS: usize = 32;
@@ -65,7 +65,7 @@ impl State {
         let may_complete = || {
             let planned = self.active_service(&replica.id.deployment, &replica.id.service);
             planned.is_some_and(|planned| planned.schedule.may_complete())
-                && self.supports(Feature::CompletedReplicas)
+                && self.follows(Rules::V0_1_3)
         };
         replica.is_running() || (replica.is_completed() && may_complete())
     }
@@ -173,7 +173,7 @@ impl State {
                     .is_some_and(|own| depends_on(own, &job.id.service, service))
         };
         let job = self.replicas_of(deployment).map(|replica| &**replica).find(is_dependent);
-        job.filter(|_| self.supports(Feature::JobDependencies))
+        job.filter(|_| self.follows(Rules::V0_1_3))
     }
 
     /// Lists the jobs that keep a running replica from being replaced or removed, each with that
@@ -216,13 +216,13 @@ impl State {
             _ => false,
         };
         let may_have_begun = matches!(seen.state, ReplicaState::Starting | ReplicaState::Running)
-            || (may_be_starting && self.supports(Feature::JobDependencies));
+            || (may_be_starting && self.follows(Rules::V0_1_3));
 
         self.service_of_replica(replica).is_some_and(|own| own.schedule.mode == Mode::Job)
             && (replica.intent, replica.tick) == (Intent::Run, None)
             && may_have_begun
             && self.active_revision(deployment).is_some_and(is_applied)
-            && self.supports(Feature::WatchedRollouts)
+            && self.follows(Rules::V0_1_2)
     }
 }
 

@@ -12,3 +12,4 @@ mod purity;
 mod readability;
 mod source_text;
 mod stacks;
+mod versions;

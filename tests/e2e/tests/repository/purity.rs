@@ -23,6 +23,7 @@ const DECIDING: &[&str] = &[
     "jaco-engine/state/src/scheduler",
     "jaco-engine/state/src/assignment",
     "jaco-engine/state/src/summary",
+    "jaco-engine/state/src/version_gate",
     "jaco-engine/control/src/backup/schedule.rs",
     "jaco-engine/control/src/contents/needs.rs",
     "jaco-engine/control/src/contents/spread.rs",

@@ -131,9 +131,6 @@ impl Certs {
         state: &State,
         now: Timestamp,
     ) -> Result<Option<Timestamp>, ApiError> {
-        if !state.keeps_unused_certificates() {
-            return Ok(None);
-        }
         let unrenewed =
             state.certificates().iter().filter(|(domain, _)| state.is_unrenewed(domain));
         let (expired, valid): (Vec<_>, Vec<_>) = unrenewed.partition(|(_, c)| c.not_after <= now);

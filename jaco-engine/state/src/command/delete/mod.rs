@@ -5,8 +5,8 @@ use std::sync::Arc;
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
-        AuditKind, Deployment, DeploymentName, DeploymentPhase, FILE_VOLUME_PREFIX, Feature,
-        Replica, RevisionOrigin, Volume,
+        AuditKind, Deployment, DeploymentName, DeploymentPhase, FILE_VOLUME_PREFIX, Replica,
+        RevisionOrigin, Volume,
     },
     pb,
 };
@@ -17,7 +17,7 @@ use super::{
     volumes::{leftovers, records::name_volumes, removal::user_in, trash},
 };
 use crate::state::{
-    RevisionContent, State, StoredRevision, Transaction, VolumeRecord, payload, row::Row,
+    RevisionContent, Rules, State, StoredRevision, Transaction, VolumeRecord, payload, row::Row,
 };
 
 /// Deletes a deployment.
@@ -92,12 +92,12 @@ fn has_come_later(state: &State, volume: &Volume) -> bool {
         || state.is_anonymous(&state.volume_ref(record));
     let is_disposable = is_of_replica || state.preview(&volume.deployment).is_some();
 
-    state.supports(Feature::DataLineage) && !is_named && !is_disposable
+    state.follows(Rules::V0_1_3) && !is_named && !is_disposable
 }
 
 /// Returns whether all members can remove the volumes of a deleted deployment.
-pub fn can_remove_left_volumes(state: &State) -> bool {
-    state.supports(Feature::VolumeRemoval)
+pub(super) fn can_remove_left_volumes(state: &State) -> bool {
+    state.follows(Rules::V0_1_1)
 }
 
 /// Restores a deleted deployment without content if it has left volumes, so that they are removed like those of any

@@ -1,13 +1,11 @@
 //! Keeps the records of problems, and the observations from which some of them follow.
 
-use jaco_model::model::{
-    AuditType, ClusterProblem, DeploymentName, Feature, NodeId, Replica, Timestamp,
-};
+use jaco_model::model::{AuditType, ClusterProblem, DeploymentName, NodeId, Replica, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::messages;
 use crate::state::{
-    FailingEntrance, OpenProblem, StateDifference, Transaction, WrongClock, payload,
+    FailingEntrance, OpenProblem, Rules, StateDifference, Transaction, WrongClock, payload,
 };
 
 /// The number of closed problems that are kept.
@@ -107,7 +105,7 @@ pub(in crate::command) fn note_completed_task(tx: &mut Transaction<'_>, replica:
     let view = tx.view();
     let Some(task) = view.task(&replica.id).filter(|task| task.is_manual_run) else { return };
     let deployment = &replica.id.deployment;
-    if !view.runs_at_times(deployment, &task.service) || !view.supports(Feature::ProblemRecords) {
+    if !view.runs_at_times(deployment, &task.service) || !view.follows(Rules::V0_1_3) {
         return;
     }
 

@@ -9,8 +9,8 @@ use jaco_model::{
     convert::InvalidMessage,
     error::ErrorCode,
     model::{
-        AuditType, DeploymentName, Digest, FILE_VOLUME_PREFIX, Feature, Intent, NodeId,
-        PreviewSpec, Replica, ReplicaState, VolumeKind, VolumeRef, volume_location,
+        AuditType, DeploymentName, Digest, FILE_VOLUME_PREFIX, Intent, NodeId, PreviewSpec,
+        Replica, ReplicaState, VolumeKind, VolumeRef, volume_location,
     },
     pb,
 };
@@ -30,7 +30,7 @@ use crate::{
         volumes,
     },
     state::{
-        InactiveServices, RevisionContent, State, StorageCondition, Transaction, Transfer,
+        InactiveServices, RevisionContent, Rules, State, StorageCondition, Transaction, Transfer,
         VolumeRecord, key_in_revision, list_claims, payload,
         row::{Row, digest, from_json, json, optional, required},
     },
@@ -150,7 +150,7 @@ impl ApplyWithVolumes {
 
 /// Returns whether no manifest says what a volume is called, so that its name may be a guess.
 pub(super) fn is_unclaimed(state: &State, record: &VolumeRecord) -> bool {
-    state.supports(Feature::DataLineage) && state.volume_users(record).next().is_none()
+    state.follows(Rules::V0_1_3) && state.volume_users(record).next().is_none()
 }
 
 /// Records that a manifest mounts provisional volumes.
@@ -427,7 +427,7 @@ pub(in crate::command) fn name_volumes(tx: &mut Transaction<'_>, deployment: &De
     let Some(revision) = state.active_revision(deployment) else {
         return;
     };
-    if !state.supports(Feature::VolumeIdentity) {
+    if !state.follows(Rules::V0_1_2) {
         return;
     }
     let used = revision.services.values().flat_map(|service| &service.schedule.volumes);

@@ -2,10 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jaco_model::model::{DeploymentName, Feature, Replica, VirtualAddress, VirtualAddressKey};
+use jaco_model::model::{DeploymentName, Replica, VirtualAddress, VirtualAddressKey};
 
 use super::Transaction;
-use crate::state::ReleasedAddress;
+use crate::state::{ReleasedAddress, Rules};
 
 /// The shortest time for which a released address is avoided. Many clients cache an address for
 /// longer than its TTL, and must be refused instead of reaching another service or network.
@@ -23,7 +23,7 @@ impl Transaction<'_> {
     fn remove_virtual_address(&mut self, key: &VirtualAddressKey) {
         let Some(old) = self.state.virtual_addresses.remove(key) else { return };
         self.state.services_by_address.remove(&old.address);
-        if !self.state.supports(Feature::AddressReuseDelay) {
+        if !self.state.follows(Rules::V0_1_3) {
             return;
         }
 

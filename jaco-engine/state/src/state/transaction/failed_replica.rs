@@ -2,11 +2,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use jaco_model::model::{
-    DeploymentName, Feature, Intent, Observation, Reason, Replica, ReplicaState,
-};
+use jaco_model::model::{DeploymentName, Intent, Observation, Reason, Replica, ReplicaState};
 
 use super::Transaction;
+use crate::state::Rules;
 
 /// Maximum number of failed containers to keep of each deployment.
 const MAX_FAILED_REPLICAS: usize = 10;
@@ -21,10 +20,7 @@ impl Transaction<'_> {
         if old.intent == Intent::Remove || is_run || new.is_some_and(is_same) {
             return;
         }
-        if !has_failed(old)
-            || old.log_tail.is_none()
-            || !self.state.supports(Feature::FailedReplicas)
-        {
+        if !has_failed(old) || old.log_tail.is_none() || !self.state.follows(Rules::V0_1_1) {
             return;
         }
         let why = || Reason { code: None, message: "removed before it was healthy".to_owned() };
