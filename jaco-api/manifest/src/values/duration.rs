@@ -1,8 +1,8 @@
 //! Decodes durations: `1m30s`, `500ms`, `1.5h`.
 
-use super::{ProblemList, YamlNode, decimal, wrong};
+use super::{ProblemList, YamlNode, wrong};
 use crate::report::cut;
-use jaco_model::model::Span;
+use jaco_model::model::{Span, units::parse_decimal};
 
 /// Limit of every duration: 100 years.
 const MAX_MILLIS: u64 = 100 * 365 * 86_400_000;
@@ -56,14 +56,14 @@ fn microseconds(text: &str) -> Option<u64> {
         let end = tail.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(tail.len());
         let (unit, tail) = tail.split_at(end);
         let micros = match unit {
-            "ns" => decimal(number, 1)?.div_ceil(1000),
-            "us" | "µs" | "μs" => decimal(number, 1)?,
-            "ms" => decimal(number, 1_000)?,
-            "s" => decimal(number, 1_000_000)?,
-            "m" => decimal(number, 60_000_000)?,
-            "h" => decimal(number, 3_600_000_000)?,
-            "d" => decimal(number, 86_400_000_000)?,
-            "w" => decimal(number, 604_800_000_000)?,
+            "ns" => parse_decimal(number, 1)?.div_ceil(1000),
+            "us" | "µs" | "μs" => parse_decimal(number, 1)?,
+            "ms" => parse_decimal(number, 1_000)?,
+            "s" => parse_decimal(number, 1_000_000)?,
+            "m" => parse_decimal(number, 60_000_000)?,
+            "h" => parse_decimal(number, 3_600_000_000)?,
+            "d" => parse_decimal(number, 86_400_000_000)?,
+            "w" => parse_decimal(number, 604_800_000_000)?,
             _ => return None,
         };
         total = total.checked_add(micros)?;

@@ -85,26 +85,12 @@ pub(super) fn count(node: &YamlNode, most: u32, report: &mut ProblemList<'_>) ->
 
 /// Decodes a decimal number from 0 and returns it in thousandths, rounded up. `most` is in thousandths, too.
 pub(super) fn thousandths(node: &YamlNode, most: u64, report: &mut ProblemList<'_>) -> Option<u64> {
-    let parsed = node.as_text().and_then(|t| decimal(t.trim(), 1000));
+    let parsed =
+        node.as_text().and_then(|t| jaco_model::model::units::parse_decimal(t.trim(), 1000));
     match parsed {
         Some(n) if n <= most => Some(n),
         _ => wrong(node, &format!("a number from 0 to {}", most / 1000), report),
     }
-}
-
-/// Parses a decimal number and multiplies it by `scale`, rounded up. The result is exact, without floating point.
-pub(super) fn decimal(text: &str, scale: u64) -> Option<u64> {
-    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let digits = |s: &str| s.bytes().all(|b| b.is_ascii_digit());
-    if (whole.is_empty() && fraction.is_empty()) || !digits(whole) || !digits(fraction) {
-        return None;
-    }
-    let whole = if whole.is_empty() { 0 } else { whole.parse::<u64>().ok()? };
-    let shown = &fraction[..fraction.len().min(15)];
-    let unit = 10_u128.pow(u32::try_from(shown.len()).ok()?);
-    let part = if shown.is_empty() { 0 } else { shown.parse::<u128>().ok()? };
-    let part = (part * u128::from(scale)).div_ceil(unit);
-    whole.checked_mul(scale)?.checked_add(u64::try_from(part).ok()?)
 }
 
 /// Decodes one of several words.

@@ -45,20 +45,40 @@ pub fn bytes(n: u64) -> String {
     }
 }
 
-/// Parses a size such as `512m`, `2GB` or `2 GiB`. All units are powers of 1,024.
+/// Parses a size such as `512m`, `1.5GB` or `2 GiB`, as Docker does. All units are powers of 1,024.
 #[doc(hidden)]
 #[must_use]
 pub fn parse_bytes(text: &str) -> Option<u64> {
-    let text = text.trim().to_ascii_lowercase();
-    let number = text.trim_end_matches(char::is_alphabetic);
-    let unit = match &text[number.len()..] {
+    let text = text.trim();
+    let split = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
+    let (number, unit) = text.split_at(split);
+    let scale = match unit.trim().to_ascii_lowercase().as_str() {
         "" | "b" => 1,
         "k" | "kb" | "kib" => 1 << 10,
         "m" | "mb" | "mib" => 1 << 20,
         "g" | "gb" | "gib" => 1 << 30,
+        "t" | "tb" | "tib" => 1 << 40,
+        "p" | "pb" | "pib" => 1 << 50,
         _ => return None,
     };
-    number.trim_end().parse::<u64>().ok()?.checked_mul(unit)
+    parse_decimal(number, scale).filter(|n| i64::try_from(*n).is_ok())
+}
+
+/// Parses a decimal number and multiplies it by `scale`, rounded up. The result is exact, without floating point.
+#[doc(hidden)]
+#[must_use]
+pub fn parse_decimal(text: &str, scale: u64) -> Option<u64> {
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let digits = |s: &str| s.bytes().all(|b| b.is_ascii_digit());
+    if (whole.is_empty() && fraction.is_empty()) || !digits(whole) || !digits(fraction) {
+        return None;
+    }
+    let whole = if whole.is_empty() { 0 } else { whole.parse::<u64>().ok()? };
+    let shown = &fraction[..fraction.len().min(15)];
+    let unit = 10_u128.pow(u32::try_from(shown.len()).ok()?);
+    let part = if shown.is_empty() { 0 } else { shown.parse::<u128>().ok()? };
+    let part = (part * u128::from(scale)).div_ceil(unit);
+    whole.checked_mul(scale)?.checked_add(u64::try_from(part).ok()?)
 }
 
 /// Formats a number with at most two decimals, and fewer as it grows.
@@ -78,4 +98,27 @@ pub fn number(value: f32) -> String {
 #[must_use]
 pub fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn amounts_are_read_as_the_engine_reads_them() {
+        for (text, bytes) in [
+            ("512m", 512 << 20),
+            ("1.5g", 3 << 29),
+            ("1GB", 1 << 30),
+            ("64 KiB", 64 << 10),
+            ("1048576", 1 << 20),
+            ("10b", 10),
+            ("0", 0),
+        ] {
+            assert_eq!(parse_bytes(text), Some(bytes), "{text}");
+        }
+        for text in ["", "m", "-1m", "1x", "1.2.3m", "99999999p", "1e3", "0x10"] {
+            assert_eq!(parse_bytes(text), None, "{text}");
+        }
+    }
 }
