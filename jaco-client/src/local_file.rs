@@ -44,7 +44,7 @@ pub(crate) fn read_text(path: &Path) -> Result<String, FileError> {
 
 /// Works like [`read_text`] in any file system.
 pub(crate) fn read_text_from(files: &dyn FileSystem, path: &Path) -> Result<String, FileError> {
-    Ok(decode_text(read_bytes(files, path)?)?)
+    Ok(decode_text(&read_bytes(files, path)?)?)
 }
 
 /// Reads a file of at most [`MAX_FILE_BYTES`] bytes.

@@ -156,7 +156,6 @@ fn read_tsig_key(key: &UpdateKey) -> Result<TsigKey, IngressError> {
 
 fn read_file(key: &'static str, path: &Path) -> Result<String, IngressError> {
     let file = |source| IngressError::File { key, path: path.to_owned(), source };
-    let text = decode_text(fs::read(path).map_err(file)?);
-    let text = text.map_err(|problem| file(io::Error::other(format!("it {problem}"))))?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    let bytes = fs::read(path).map_err(file)?;
+    decode_text(&bytes).map_err(|problem| file(io::Error::other(format!("it {problem}"))))
 }

@@ -1,5 +1,7 @@
 //! Decodes the bytes of a text file in UTF-8 or UTF-16.
 
+use encoding_rs::{Encoding, UTF_8};
+
 use super::FileProblem;
 
 /// The reason why bytes cannot be decoded as text.
@@ -24,26 +26,17 @@ pub enum TextProblem {
 ///
 /// # Errors
 /// [`TextProblem`] with the actual encoding.
-pub fn decode_text(bytes: Vec<u8>) -> Result<String, TextProblem> {
-    match bytes.as_slice() {
-        [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
-        all if is_unmarked_utf16(all) => Err(TextProblem::UnmarkedUtf16),
-        _ => {
-            let mut text = String::from_utf8(bytes)
-                .map_err(|e| TextProblem::NotUtf8 { at: e.utf8_error().valid_up_to() })?;
-            if text.starts_with('\u{feff}') {
-                text.drain(..'\u{feff}'.len_utf8());
-            }
-            Ok(text)
-        }
+pub fn decode_text(bytes: &[u8]) -> Result<String, TextProblem> {
+    if is_unmarked_utf16(bytes) {
+        return Err(TextProblem::UnmarkedUtf16);
     }
-}
-
-fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextProblem> {
-    let (pairs, []) = bytes.as_chunks() else { return Err(TextProblem::BrokenUtf16) };
-    let units = pairs.iter().map(|pair| unit(*pair));
-    char::decode_utf16(units).collect::<Result<_, _>>().map_err(|_| TextProblem::BrokenUtf16)
+    match UTF_8.decode(bytes) {
+        (text, _, false) => Ok(text.into_owned()),
+        (_, encoding, true) if encoding == UTF_8 => {
+            Err(TextProblem::NotUtf8 { at: Encoding::utf8_valid_up_to(bytes) })
+        }
+        _ => Err(TextProblem::BrokenUtf16),
+    }
 }
 
 /// Returns true if every second byte at the beginning is zero. Text in another encoding contains no zeros.
@@ -80,10 +73,10 @@ mod tests {
             utf16(0xfeff, u16::to_le_bytes),
             utf16(0xfeff, u16::to_be_bytes),
         ] {
-            assert_eq!(decode_text(bytes).unwrap(), text);
+            assert_eq!(decode_text(&bytes).unwrap(), text);
         }
-        assert_eq!(decode_text(Vec::new()).unwrap(), "");
-        assert_eq!(decode_text(vec![0xff, 0xfe]).unwrap(), "");
+        assert_eq!(decode_text(&[]).unwrap(), "");
+        assert_eq!(decode_text(&[0xff, 0xfe]).unwrap(), "");
     }
 
     #[test]
@@ -96,7 +89,7 @@ mod tests {
             (vec![0xff, 0xfe, 0x41], TextProblem::BrokenUtf16),
             (vec![0xff, 0xfe, 0x00, 0xd8], TextProblem::BrokenUtf16),
         ] {
-            assert_eq!(decode_text(bytes), Err(problem));
+            assert_eq!(decode_text(&bytes), Err(problem));
         }
     }
 }

@@ -210,7 +210,7 @@ pub(crate) enum LogFormat {
 /// explicitly must exist.
 pub(crate) fn load(path: &Path, is_explicit: bool) -> Result<Config, ConfigError> {
     match fs::read(path) {
-        Ok(bytes) => match decode_text(bytes.clone()) {
+        Ok(bytes) => match decode_text(&bytes) {
             Ok(text) => parse(&path.display().to_string(), &text),
             Err(problem) => Err(encoding_error(path, &bytes, &problem)),
         },

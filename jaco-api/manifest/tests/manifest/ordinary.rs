@@ -322,7 +322,7 @@ fn a_file_in_utf_16_is_read_as_such() {
         [([0xff, 0xfe], u16::to_le_bytes as fn(u16) -> [u8; 2]), ([0xfe, 0xff], u16::to_be_bytes)]
     {
         let bytes: Vec<u8> = mark.into_iter().chain(text.encode_utf16().flat_map(order)).collect();
-        let decoded = decode_text(bytes).unwrap();
+        let decoded = decode_text(&bytes).unwrap();
         assert_eq!(accepted(&decoded, &[]).document.services.len(), 1);
     }
 }

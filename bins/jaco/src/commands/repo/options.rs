@@ -168,7 +168,7 @@ fn read_file(path: &str) -> Result<String, Error> {
     let read = || -> Result<String, FileError> {
         let mut bytes = Vec::new();
         File::open(path)?.take(MAX_FILE_BYTES).read_to_end(&mut bytes)?;
-        let text = decode_text(bytes)?.trim_start_matches('\u{feff}').to_owned();
+        let text = decode_text(&bytes)?;
         if text.trim().is_empty() {
             return Err(io::Error::other("it is empty; pass '' to clear the option").into());
         }
