@@ -58,11 +58,15 @@ impl Default for Acme {
 }
 
 /// Type of the ACME challenge.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::EnumString, strum::VariantNames)]
+#[strum(serialize_all = "lowercase", ascii_case_insensitive)]
 pub(crate) enum ChallengeSetting {
     Auto,
+    #[strum(serialize = "http-01")]
     Http01,
+    #[strum(serialize = "tls-alpn-01")]
     TlsAlpn01,
+    #[strum(serialize = "dns-01")]
     Dns01,
 }
 

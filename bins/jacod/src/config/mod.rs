@@ -150,7 +150,8 @@ impl Default for Config {
 }
 
 /// WireGuard implementation of the mesh.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::EnumString, strum::VariantNames)]
+#[strum(serialize_all = "lowercase", ascii_case_insensitive)]
 pub(crate) enum MeshModeSetting {
     Auto,
     Kernel,
@@ -159,7 +160,8 @@ pub(crate) enum MeshModeSetting {
 }
 
 /// Automatic repair of the network after changes by other programs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::EnumString, strum::VariantNames)]
+#[strum(serialize_all = "lowercase", ascii_case_insensitive)]
 pub(crate) enum Repair {
     Auto,
     Off,
@@ -175,7 +177,10 @@ struct DnsSection {
 }
 
 /// Log level.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, strum::EnumString, strum::VariantNames, strum::IntoStaticStr,
+)]
+#[strum(serialize_all = "lowercase", ascii_case_insensitive)]
 pub(crate) enum DaemonLogLevel {
     Error,
     Warn,
@@ -186,18 +191,13 @@ pub(crate) enum DaemonLogLevel {
 
 impl DaemonLogLevel {
     pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Self::Error => "error",
-            Self::Warn => "warn",
-            Self::Info => "info",
-            Self::Debug => "debug",
-            Self::Trace => "trace",
-        }
+        self.into()
     }
 }
 
 /// Log format.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::EnumString, strum::VariantNames)]
+#[strum(serialize_all = "lowercase", ascii_case_insensitive)]
 pub(crate) enum LogFormat {
     /// The journal under systemd, text on a terminal, JSON otherwise.
     Auto,
