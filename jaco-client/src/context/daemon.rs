@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use super::yaml::parse_texts;
+use serde_json::Value;
+
 use crate::{DEFAULT_SOCKET, local_file::read_text};
 
 const DEFAULT_DATA_DIR: &str = "/var/lib/jaco";
@@ -28,10 +29,10 @@ impl DaemonPaths {
     #[must_use]
     pub fn read(file: &Path) -> Self {
         let text = read_text(file).unwrap_or_default();
-        let mut texts = parse_texts(&text).unwrap_or_default();
+        let keys: Value = serde_saphyr::from_str(&text).unwrap_or_default();
         // The daemon accepts no relative paths. Here, they would lead to another file in each directory.
-        let mut path =
-            |key: &str| texts.remove(key).map(PathBuf::from).filter(|path| path.is_absolute());
+        let path =
+            |key: &str| keys[key].as_str().map(PathBuf::from).filter(|path| path.is_absolute());
         let data_dir = path("data_dir");
         let unix_socket = path("unix_socket");
         let default = Self::default();

@@ -202,14 +202,18 @@ contexts:
     }
 
     #[test]
-    fn a_name_that_is_too_long_to_be_read_back_is_not_written() {
-        let with_name = |length: usize| {
-            let contexts = BTreeMap::from([("a".repeat(length), Context::new(["a:7000"], "0"))]);
-            Contexts { current: None, contexts }
-        };
-        let longest = with_name(128);
-        assert_eq!(Contexts::parse(&longest.to_text().unwrap()).unwrap(), longest);
-        assert!(with_name(129).to_text().is_err());
+    fn every_name_and_token_is_read_back() {
+        let odd = ["", "~", "null", "<<", "true", "0x1f", " a", "a: #b", "a\n b\n", "'\"\\"];
+        let unprintable = ["\0", "\u{85}", "\u{2028}", "\u{feff}a", "\u{fffe}", "a\rb"];
+        let long = ["a".repeat(2000), "a b ".repeat(500)];
+        for text in odd.into_iter().chain(unprintable).map(str::to_owned).chain(long) {
+            let contexts = BTreeMap::from([(text.clone(), Context::new([&text], &text))]);
+            let all = Contexts { current: Some(text), contexts };
+
+            let written = all.to_text().unwrap();
+
+            assert_eq!(Contexts::parse(&written), Ok(all), "{written}");
+        }
     }
 
     #[test]
