@@ -3,12 +3,10 @@
 //! Runs `nft` without a shell, and limits its time and output. It decides nothing: `render` builds the scripts, and
 //! `listing` evaluates the output.
 
-use std::{
-    path::{Path, PathBuf},
-    time::Instant,
-};
+use std::{path::PathBuf, time::Instant};
 
 use async_trait::async_trait;
+use rustix::thread::{CapabilitySet, capabilities};
 use tokio::sync::{Mutex, OnceCell, watch};
 
 use super::{
@@ -227,8 +225,7 @@ impl NftFirewall {
             NftError::Program(ProgramError::Failed { .. }) => {}
             _ => return unavailable(error),
         }
-        let status = tokio::fs::read_to_string(Path::new("/proc/self/status")).await;
-        if status.is_ok_and(|status| !has_net_admin(&status)) {
+        if capabilities(None).is_ok_and(|sets| !sets.effective.contains(CapabilitySet::NET_ADMIN)) {
             return unavailable(NftError::Forbidden);
         }
         match self.run(&["list", "tables"], "").await {
@@ -353,24 +350,9 @@ fn refused(error: NftError, what: &'static str) -> NetError {
     NetError::Refused { what, source: error.into() }
 }
 
-/// Returns true if the process with this status file has CAP_NET_ADMIN.
-fn has_net_admin(status: &str) -> bool {
-    const CAP_NET_ADMIN: u32 = 12;
-    let effective = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
-    let bits = effective.and_then(|bits| u64::from_str_radix(bits.trim(), 16).ok());
-    bits.is_none_or(|bits| bits & (1 << CAP_NET_ADMIN) != 0)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_capability_is_read_from_the_effective_set() {
-        assert!(has_net_admin("CapPrm:\t0000000000000000\nCapEff:\t000001fffeffffff\n"));
-        assert!(!has_net_admin("CapPrm:\t000001fffeffffff\nCapEff:\t000001fffeffefff\n"));
-        assert!(has_net_admin("nothing known: nft will say"), "an unknown format is no error");
-    }
 
     #[tokio::test]
     async fn a_node_without_nft_says_what_to_install() {
