@@ -5,21 +5,19 @@
 
 use std::{io, time::Duration};
 
+use netlink_packet_core::{ErrorBuffer, NLMSG_DONE, NLMSG_ERROR};
 use netlink_sys::{
     AsyncSocket, AsyncSocketExt, Socket, SocketAddr, TokioSocket, protocols::NETLINK_NETFILTER,
 };
 
 use super::{
     Ruleset,
-    netlink::{messages, number},
+    netlink::messages,
     tracked::{self, AffectedConnections, TrackedConnection},
 };
 
 /// Time limit of the whole operation. The kernel lists a million connections in a second.
 const FORGET_TIMEOUT: Duration = Duration::from_secs(20);
-/// `NLMSG_ERROR`, which is also an acknowledgement, and `NLMSG_DONE`.
-const ERROR: u16 = 2;
-const DONE: u16 = 3;
 
 /// Deletes those of the affected connections that `desired` would send elsewhere, and returns their number.
 pub(super) async fn forget(
@@ -55,8 +53,8 @@ async fn list(
         for message in messages(&datagram) {
             let message = message.ok_or(io::ErrorKind::InvalidData)?;
             match message.kind {
-                DONE => return Ok(stale),
-                ERROR => outcome(message.body)?,
+                NLMSG_DONE => return Ok(stale),
+                NLMSG_ERROR => outcome(message.body)?,
                 _ => {
                     let tracked = TrackedConnection::read(&message);
                     stale.extend(tracked.filter(|tracked| tracked.is_stale(held, desired)));
@@ -97,9 +95,9 @@ async fn send(socket: &mut TokioSocket, what: &[u8]) -> io::Result<()> {
 
 /// Parses an acknowledgement, which has a negative error number or zero.
 fn outcome(body: &[u8]) -> io::Result<()> {
-    let code = number(body, 0, 4).and_then(|code| u32::try_from(code).ok());
-    match code.ok_or(io::ErrorKind::InvalidData)?.cast_signed() {
-        0 => Ok(()),
-        code => Err(io::Error::from_raw_os_error(-code)),
+    let acknowledgement = ErrorBuffer::new_checked(body).map_err(|_| io::ErrorKind::InvalidData)?;
+    match acknowledgement.code() {
+        None => Ok(()),
+        Some(code) => Err(io::Error::from_raw_os_error(-code.get())),
     }
 }

@@ -23,6 +23,7 @@ mod listing;
 mod loaded;
 #[cfg(feature = "kernel")]
 mod neighbours;
+#[cfg(feature = "kernel")]
 mod netlink;
 #[cfg(feature = "kernel")]
 mod nft;

@@ -1,9 +1,11 @@
-//! Encodes and decodes netlink messages of netfilter and their attributes. Pure.
+//! Adds netfilter's header to the messages of `netlink-packet-core`, and reads them in place. Pure.
 //!
-//! Each message consists of `nlmsghdr`, `nfgenmsg` and attributes. The numbers in `nlmsghdr` are in native byte order.
+//! Each message consists of `nlmsghdr`, `nfgenmsg` and attributes.
 
-/// Size of `nlmsghdr`.
-const HEADER_BYTES: usize = 16;
+use netlink_packet_core::{
+    DefaultNla, Emitable, NLA_HEADER_SIZE, NetlinkBuffer, NetlinkHeader, NlasIterator,
+};
+
 /// Size of `nfgenmsg`.
 const GENERIC_HEADER_BYTES: usize = 4;
 
@@ -33,69 +35,43 @@ pub(super) fn messages(mut bytes: &[u8]) -> impl Iterator<Item = Option<Message<
         if bytes.is_empty() {
             return None;
         }
-        let message = || {
-            let length = number(bytes, 0, 4)?;
-            let kind = u16::try_from(number(bytes, 4, 2)?).ok()?;
-            let body = bytes.get(..length)?.get(HEADER_BYTES..)?;
-            Some((length, Message { kind, body }))
+        let Ok(message) = NetlinkBuffer::new_checked(bytes) else {
+            bytes = &[];
+            return Some(None);
         };
-        let message = message();
-        let length = message.as_ref().map_or(bytes.len(), |(length, _)| aligned(*length));
-        bytes = bytes.get(length..).unwrap_or_default();
-        Some(message.map(|(_, message)| message))
+        let length = message.length().next_multiple_of(4);
+        bytes = bytes.get(length as usize..).unwrap_or_default();
+        Some(Some(Message { kind: message.message_type(), body: message.payload() }))
     })
 }
 
-/// Parses attributes, with their types, up to the first malformed one.
-pub(super) fn attributes(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
-    /// Mask of an attribute type without its two flags.
-    const KIND: usize = 0x3fff;
-    std::iter::from_fn(move || {
-        let length = number(bytes, 0, 2)?;
-        let kind = u16::try_from(number(bytes, 2, 2)? & KIND).ok()?;
-        let value = bytes.get(4..length)?;
-        bytes = bytes.get(aligned(length)..).unwrap_or_default();
-        Some((kind, value))
-    })
-}
-
-/// Returns the first attribute of this type.
+/// Returns the first attribute of this type, unless a malformed one precedes it.
 pub(super) fn attribute(bytes: &[u8], kind: u16) -> Option<&[u8]> {
-    attributes(bytes).find(|(other, _)| *other == kind).map(|(_, value)| value)
+    let found = NlasIterator::new(bytes).flatten().find(|attribute| attribute.kind() == kind)?;
+    // `NlaBuffer::value` would borrow from the buffer instead of the datagram.
+    let length = usize::from(found.length());
+    found.into_inner().get(NLA_HEADER_SIZE..length)
 }
 
 /// Encodes a message.
 pub(super) fn encode_message(kind: u16, flags: u16, family: u8, attributes: &[u8]) -> Vec<u8> {
-    let length = HEADER_BYTES + GENERIC_HEADER_BYTES + attributes.len();
-    let length = u32::try_from(length).unwrap_or(u32::MAX).to_ne_bytes();
-    let mut out = [length.as_slice(), &kind.to_ne_bytes(), &flags.to_ne_bytes()].concat();
-    out.resize(HEADER_BYTES, 0);
-    out.extend([family, 0, 0, 0]);
-    out.extend(attributes);
-    out
+    let body = [&[family, 0, 0, 0], attributes].concat();
+    let mut header = NetlinkHeader::default();
+    header.length = u32::try_from(header.buffer_len() + body.len()).unwrap_or(u32::MAX);
+    header.message_type = kind;
+    header.flags = flags;
+    [encode(&header), body].concat()
 }
 
 /// Encodes an attribute.
 pub(super) fn encode_attribute(kind: u16, value: &[u8]) -> Vec<u8> {
-    let length = u16::try_from(4 + value.len()).unwrap_or(u16::MAX);
-    let mut out = [length.to_ne_bytes(), kind.to_ne_bytes()].concat();
-    out.extend(value);
-    out.resize(aligned(out.len()), 0);
-    out
+    encode(&DefaultNla::new(kind, value.to_vec()))
 }
 
-/// Reads a number in native byte order.
-pub(super) fn number(bytes: &[u8], at: usize, width: usize) -> Option<usize> {
-    match *bytes.get(at..at + width)? {
-        [a, b] => Some(u16::from_ne_bytes([a, b]).into()),
-        [a, b, c, d] => usize::try_from(u32::from_ne_bytes([a, b, c, d])).ok(),
-        _ => None,
-    }
-}
-
-/// Rounds a length up to a multiple of four, the alignment of netlink.
-fn aligned(length: usize) -> usize {
-    length.next_multiple_of(4)
+fn encode(part: &impl Emitable) -> Vec<u8> {
+    let mut bytes = vec![0; part.buffer_len()];
+    part.emit(&mut bytes);
+    bytes
 }
 
 #[cfg(test)]
@@ -111,8 +87,8 @@ mod tests {
             read.iter().map(|m| (m.kind, m.family())).collect::<Vec<_>>(),
             [(7, Some(2)), (8, Some(10))]
         );
-        let all: Vec<_> = attributes(read[0].attributes().unwrap()).collect();
-        assert_eq!(all, [(1, b"abc".as_slice()), (2, b"".as_slice())]);
+        let values = [1, 2, 3].map(|kind| attribute(read[0].attributes().unwrap(), kind));
+        assert_eq!(values, [Some(b"abc".as_slice()), Some(b"".as_slice()), None]);
     }
 
     #[test]
@@ -123,6 +99,6 @@ mod tests {
             assert_eq!(read, [None], "cut after {end} bytes");
         }
         assert_eq!(messages(&[0; 64]).collect::<Vec<_>>(), [None], "a length of zero");
-        assert_eq!(attributes(&[0; 8]).count(), 0);
+        assert_eq!(attribute(&[0; 8], 0), None);
     }
 }

@@ -9,6 +9,8 @@ use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
 };
 
+use netlink_packet_core::{NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST};
+
 use super::{
     Ruleset,
     netlink::{Message, attribute, encode_attribute, encode_message},
@@ -20,10 +22,6 @@ const SUBSYSTEM: u16 = 1 << 8;
 const NEW: u16 = SUBSYSTEM;
 const GET: u16 = SUBSYSTEM | 1;
 const DELETE: u16 = SUBSYSTEM | 2;
-/// `NLM_F_REQUEST`, `NLM_F_ACK` and `NLM_F_DUMP`.
-const REQUEST: u16 = 1;
-const ACKNOWLEDGE: u16 = 4;
-const DUMP: u16 = 0x300;
 
 /// Attributes of a connection.
 const ORIGINAL: u16 = 1;
@@ -95,7 +93,7 @@ pub(super) fn list_request(affected: AffectedConnections) -> Vec<u8> {
         }
         AffectedConnections::All => Vec::new(),
     };
-    encode_message(GET, REQUEST | DUMP, 0, &selection)
+    encode_message(GET, NLM_F_REQUEST | NLM_F_DUMP, 0, &selection)
 }
 
 impl TrackedConnection {
@@ -135,12 +133,12 @@ impl TrackedConnection {
 
     /// Encodes the request for the connection's current state.
     pub(super) fn query(&self) -> Vec<u8> {
-        encode_message(GET, REQUEST, self.family, &self.key)
+        encode_message(GET, NLM_F_REQUEST, self.family, &self.key)
     }
 
     /// Encodes the request to delete the connection.
     pub(super) fn deletion(&self) -> Vec<u8> {
-        encode_message(DELETE, REQUEST | ACKNOWLEDGE, self.family, &self.key)
+        encode_message(DELETE, NLM_F_REQUEST | NLM_F_ACK, self.family, &self.key)
     }
 }
 
