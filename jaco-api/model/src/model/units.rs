@@ -81,6 +81,14 @@ pub fn parse_decimal(text: &str, scale: u64) -> Option<u64> {
     whole.checked_mul(scale)?.checked_add(u64::try_from(part).ok()?)
 }
 
+/// Makes a word safe to paste into a shell, and leaves it as it is if it needs no quotes.
+#[doc(hidden)]
+#[must_use]
+pub fn quote_for_shell(word: impl AsRef<str>) -> String {
+    let quoter = shlex::Quoter::new().allow_nul(true);
+    quoter.quote(word.as_ref()).expect("only a null byte could be refused").into_owned()
+}
+
 /// Formats a number with at most two decimals, and fewer as it grows.
 #[must_use]
 pub fn number(value: f32) -> String {

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{
     CopyId, DeploymentName, Hazard, NodeName, RepoName, ServiceName, VolumeBackupId, VolumeId,
+    units::quote_for_shell,
 };
 
 /// A command of `jaco`, with its arguments. It displays as a line that can be pasted into a shell.
@@ -148,7 +149,7 @@ impl fmt::Display for OperatorAction {
             Self::ShowLogs { deployment, service: None } => {
                 write!(f, "logs {deployment} --since 1d")
             }
-            Self::Explain { name } => write!(f, "explain {}", quote(name)),
+            Self::Explain { name } => write!(f, "explain {}", quote_for_shell(name)),
             Self::ShowCluster => write!(f, "cluster status"),
             Self::InspectNode { node } => write!(f, "node inspect {node}"),
             Self::Diagnose { node: Some(node) } => write!(f, "doctor {node}"),
@@ -156,7 +157,9 @@ impl fmt::Display for OperatorAction {
             Self::ListCopies => write!(f, "volume copies"),
             Self::ShowProtection => write!(f, "protect"),
             Self::TestBackupTarget => write!(f, "backup --test-target"),
-            Self::TestNotification { target } => write!(f, "notify test {}", quote(target)),
+            Self::TestNotification { target } => {
+                write!(f, "notify test {}", quote_for_shell(target))
+            }
             Self::Apply { deployment, builds: false } => write!(f, "up -d -p {deployment}"),
             Self::Apply { deployment, builds: true } => write!(f, "up -d --build -p {deployment}"),
             Self::Restart { deployment, service: Some(service) } => {
@@ -175,25 +178,37 @@ impl fmt::Display for OperatorAction {
             Self::Uncordon { node } => write!(f, "node uncordon {node}"),
             Self::AbandonNode { node } => write!(f, "node remove {node} --force"),
             Self::PruneImages { node } => write!(f, "image prune {node}"),
-            Self::BackUp { volume } => write!(f, "volume backup {} --wait", quote(volume)),
-            Self::Move { volume } => write!(f, "volume move {}", quote(volume)),
-            Self::Promote { volume } => write!(f, "volume promote {}", quote(volume)),
-            Self::Restore { volume } => write!(f, "volume restore {}", quote(volume)),
+            Self::BackUp { volume } => {
+                write!(f, "volume backup {} --wait", quote_for_shell(volume))
+            }
+            Self::Move { volume } => write!(f, "volume move {}", quote_for_shell(volume)),
+            Self::Promote { volume } => write!(f, "volume promote {}", quote_for_shell(volume)),
+            Self::Restore { volume } => write!(f, "volume restore {}", quote_for_shell(volume)),
             Self::RestoreBackup { volume, backup } => {
-                write!(f, "volume restore {} --backup {}", quote(volume), quote(backup))
+                write!(
+                    f,
+                    "volume restore {} --backup {}",
+                    quote_for_shell(volume),
+                    quote_for_shell(backup)
+                )
             }
             Self::RestoreCopy { volume, copy } => {
-                write!(f, "volume restore {} --copy {}", quote(volume), quote(copy))
+                write!(
+                    f,
+                    "volume restore {} --copy {}",
+                    quote_for_shell(volume),
+                    quote_for_shell(copy)
+                )
             }
             Self::RestoreLost { deployment } => write!(f, "volume restore {deployment} --lost"),
             Self::Adopt { volume, node } => {
-                write!(f, "volume adopt {} --node {node}", quote(volume))
+                write!(f, "volume adopt {} --node {node}", quote_for_shell(volume))
             }
-            Self::Forget { volume } => write!(f, "volume forget {}", quote(volume)),
-            Self::RemoveCopy { copy } => write!(f, "volume remove {}", quote(copy)),
+            Self::Forget { volume } => write!(f, "volume forget {}", quote_for_shell(volume)),
+            Self::RemoveCopy { copy } => write!(f, "volume remove {}", quote_for_shell(copy)),
             Self::Drill { deployment } => write!(f, "protect --drill {deployment}"),
             Self::ChangeSetting { key, value } => {
-                write!(f, "cluster set {} {}", quote(key), quote(value))
+                write!(f, "cluster set {} {}", quote_for_shell(key), quote_for_shell(value))
             }
             Self::ShowOutdated { deployment } => write!(f, "outdated {deployment}"),
             Self::Update { deployment, service: Some(service) } => {
@@ -211,9 +226,16 @@ impl fmt::Display for OperatorAction {
             Self::BeginMaintenance { deployment } => write!(f, "maintenance {deployment} on"),
             Self::DeleteWithVolumes { deployment } => write!(f, "delete {deployment} --volumes"),
             Self::Undelete { volume, copy } => {
-                write!(f, "volume undelete {} --copy {}", quote(volume), quote(copy))
+                write!(
+                    f,
+                    "volume undelete {} --copy {}",
+                    quote_for_shell(volume),
+                    quote_for_shell(copy)
+                )
             }
-            Self::Silence { problem } => write!(f, "problems silence {} --for 1h", quote(problem)),
+            Self::Silence { problem } => {
+                write!(f, "problems silence {} --for 1h", quote_for_shell(problem))
+            }
             Self::ShowRepo { repo } => write!(f, "repo show {repo}"),
             Self::ShowBuildLog { repo, deployment } => write!(f, "repo logs {repo} {deployment}"),
             Self::SyncRepo { repo, deployment, allow, force } => {
@@ -226,21 +248,13 @@ impl fmt::Display for OperatorAction {
                 }
                 f.write_str(if *force { " --force" } else { "" })
             }
-            Self::RenewCertificate { domain } => write!(f, "cert renew {}", quote(domain)),
+            Self::RenewCertificate { domain } => {
+                write!(f, "cert renew {}", quote_for_shell(domain))
+            }
             Self::ImportCertificate { domain } => {
-                write!(f, "cert import {} --cert FILE --key FILE", quote(domain))
+                write!(f, "cert import {} --cert FILE --key FILE", quote_for_shell(domain))
             }
         }
-    }
-}
-
-/// Makes a name safe to paste into a shell. The id of a volume may contain any path.
-fn quote(name: impl AsRef<str>) -> String {
-    let name = name.as_ref();
-    if name.chars().all(|c| c.is_alphanumeric() || "/._-:".contains(c)) {
-        name.to_owned()
-    } else {
-        format!("'{}'", name.replace('\'', r"'\''"))
     }
 }
 

@@ -10,7 +10,7 @@ use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         Digest, FILE_VOLUME_PREFIX, Mount, NodeName, ServiceName, file_volume_name, path_below,
-        unnamed_file_path,
+        units, unnamed_file_path,
     },
 };
 use jaco_state::state::VolumeRecord;
@@ -328,12 +328,10 @@ impl<'a> StorageChoice<'a> {
     }
 }
 
-/// Quotes a word for a shell, unless it needs no quotes.
-fn quote(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "~./:_-".contains(c);
-    if word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', "'\\''"))
+/// Quotes a path for a shell, which must still expand a leading `~/`.
+fn quote(path: &str) -> String {
+    match path.strip_prefix("~/") {
+        Some(rest) => format!("~/{}", units::quote_for_shell(rest)),
+        None => units::quote_for_shell(path),
     }
 }
