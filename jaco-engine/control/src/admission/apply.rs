@@ -323,7 +323,10 @@ impl<'a> RequestedManifest<'a> {
 /// The schedule of each service with the digest of its container document.
 type PlannedServices = BTreeMap<ServiceName, (ServiceDefinition, Digest)>;
 
-/// Returns the services for the command, and the encrypted container documents that the state does not have.
+/// Returns the services for the command, and the encrypted documents of the changed containers.
+///
+/// A document that only another deployment or an earlier revision holds is included, because it may
+/// be gone when the command is applied.
 pub(super) fn seal_containers(
     state: &State,
     keyring: &Keyring,
@@ -335,7 +338,7 @@ pub(super) fn seal_containers(
         let active = state.active_service(&document.deployment, name);
         let container = dumps::seal_dumps(keyring, active, schedule, container);
         let digest = container.digest();
-        if state.document(&digest).is_none() {
+        if active.is_none_or(|active| active.container != digest) {
             let sealed = keyring.seal(seal::CONTAINER, &container.to_canonical());
             documents.insert(digest, sealed);
         }
@@ -357,4 +360,39 @@ fn combine_errors(diagnostics: Vec<Diagnostic>) -> ApiError {
         many => format!("the manifest has {} problems", many.len()),
     };
     ApiError { diagnostics, ..ApiError::new(code, message) }
+}
+
+#[cfg(test)]
+mod tests {
+    use jaco_raft::testing::world::name;
+    use jaco_state::command::DeleteDeployment;
+
+    use super::*;
+    use crate::admission::tests::{deployer, world};
+
+    #[test]
+    fn an_apply_outlives_the_deletion_of_a_deployment_with_an_identical_service() {
+        let mut world = world(&["a"]);
+        let keyring = Keyring::ephemeral();
+        let admit = |state: &State, deployment: &str| {
+            let source = |text: String| Source { name: "file".to_owned(), text };
+            let jaco = source(format!("deployment: {deployment}"));
+            let compose = source("services: {web: {image: 'app:1'}}".to_owned());
+            admit_manifest(state, &deployer(), &keyring, &jaco, &compose).unwrap()
+        };
+        world.command(admit(world.state(), "shop").into_command());
+        let again = admit(world.state(), "shop");
+        assert!(again.command.documents.is_empty(), "the log needs no second copy");
+
+        let blog = admit(world.state(), "blog");
+        let (_, digest) = blog.command.services[&name::<ServiceName>("web")];
+        assert!(world.state().document(&digest).is_some(), "the services are identical");
+        let deletion = DeleteDeployment { deployment: name("shop"), volumes: false };
+        world.command(Command::DeleteDeployment(deletion));
+        world.settle(&[]);
+        assert!(world.state().document(&digest).is_none());
+
+        let outcome = world.command(blog.into_command());
+        assert!(matches!(outcome, Outcome::Revision { changed: true, .. }), "{outcome:?}");
+    }
 }
