@@ -340,9 +340,9 @@ impl ContainerSpec {
     /// Reads canonical bytes.
     ///
     /// # Errors
-    /// The JSON error if the bytes are not a container specification.
+    /// The JSON error if the bytes are not a container specification, or have an unknown field.
     pub fn from_canonical(bytes: &[u8]) -> Result<Self, serde_json::Error> {
-        serde_json::from_slice(bytes)
+        crate::json::decode_stored(bytes)
     }
 
     /// Returns the digest that decides whether a replica is current.

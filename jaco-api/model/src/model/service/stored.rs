@@ -98,9 +98,9 @@ impl ServiceDefinition {
         } else if let Some(digest) = name_after(TARGET_DIGEST) {
             self.storage.target_digests.insert(digest);
         } else if let Some(volume) = name_after(COPY_POLICY) {
-            self.copy_policies.insert(volume, serde_json::from_str(value)?);
+            self.copy_policies.insert(volume, crate::json::decode_stored(value.as_bytes())?);
         } else if label == BOUND_PORTS {
-            self.bound_ports = serde_json::from_str(value)?;
+            self.bound_ports = crate::json::decode_stored(value.as_bytes())?;
         } else if let Some(name) = name_after(PAGE) {
             self.pages.insert(name, value.to_owned());
         } else if label == IMAGE_PLATFORMS {

@@ -298,3 +298,25 @@ fn new_stored_data_is_declared_in_protobuf() {
          value belongs into BINARY_FIELDS (docs/design/storage.md)"
     );
 }
+
+#[test]
+fn an_unknown_field_in_a_reserved_label_is_kept() {
+    let field = "Content.Service.schedule";
+    let released = read_values(field).remove(0);
+    for known in [r#"\"consistency\":"#, r#"\"address\":"#] {
+        assert!(released.contains(known));
+        let newer = released.replace(known, &format!(r#"\"later\":1,{known}"#));
+
+        let stored = Carrier::new(field, &newer);
+        let current = stored.encode_again().unwrap();
+        assert!(current == stored, "{}", current.to_text());
+    }
+}
+
+#[test]
+fn a_container_document_with_an_unknown_field_is_refused() {
+    use jaco_model::model::ContainerSpec;
+
+    ContainerSpec::from_canonical(br#"{"image":"app:1"}"#).unwrap();
+    ContainerSpec::from_canonical(br#"{"image":"app:1","later":true}"#).unwrap_err();
+}
