@@ -36,7 +36,7 @@ pub fn open_channel(
     target: &StoredTarget,
 ) -> Result<NotificationChannel, ApiError> {
     let json = membership.keyring.open(seal::NOTIFICATION, &target.channel).ok();
-    json.and_then(|json| serde_json::from_slice(&json).ok())
+    json.and_then(|json| jaco_model::json::decode_stored(&json).ok())
         .ok_or_else(|| ApiError::new(ErrorCode::Internal, "the target cannot be decrypted"))
 }
 
