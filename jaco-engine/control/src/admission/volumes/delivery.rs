@@ -111,7 +111,7 @@ impl<'a> StorageChoice<'a> {
             {
                 if options.is_empty() && self.is_unwritten(name) {
                     bound.content = Some(sent);
-                    bound.delivery = (!store.is_new && self.bindings.describe).then_some(sent);
+                    bound.delivery = (!store.is_new).then_some(sent);
                 } else if self.is_provisional(name) {
                     // The cluster cannot tell what the files were, so none is known to differ.
                     self.warn_undelivered(mount, "the files", "it has restored or cloned files");
@@ -176,9 +176,6 @@ impl<'a> StorageChoice<'a> {
 
     /// Explains why a volume keeps its files.
     fn why_kept(&self, name: &str) -> String {
-        if !self.bindings.describe {
-            return "some nodes run a version that fills a volume only once".to_owned();
-        }
         if let Some(volume) = self.state.volume(name)
             && self.inventory(volume.node).is_none()
         {
@@ -275,7 +272,7 @@ impl<'a> StorageChoice<'a> {
         }
         self.record_written_file(&name);
 
-        let needs_volume = self.bindings.describe && (is_data || writer.is_some());
+        let needs_volume = is_data || writer.is_some();
         Ok(BoundMount {
             target: target.clone(),
             source: BoundSource::Copy { content, is_data },
