@@ -120,7 +120,8 @@ impl DeploymentHandle {
     ) -> Result<impl Stream<Item = Result<LogBatch, Error>> + Send + Unpin + use<>, Error> {
         let name = self.name()?;
         let of_replica = query.replica.as_ref().map(|replica| &replica.deployment);
-        if let Some(other) = query.deployment.iter().chain(of_replica).find(|own| *own != name) {
+        if let Some(other) = query.deployment.iter().chain(of_replica).find(|named| *named != name)
+        {
             let message = format!("the query selects the deployment {other} instead of {name}");
             return Err(ApiError::new(ErrorCode::ValidationFailed, message).into());
         }

@@ -65,8 +65,9 @@ impl Client {
     ) -> Result<(), Error> {
         let refuse =
             || ApiError::new(ErrorCode::ValidationFailed, format!("{preview} is not a preview"));
-        let deploy = self.last_deploys().await?.into_iter().find(|own| own.deployment == *preview);
-        let of = deploy.and_then(|own| own.preview_of).ok_or_else(refuse)?;
+        let deploy =
+            self.last_deploys().await?.into_iter().find(|deploy| deploy.deployment == *preview);
+        let of = deploy.and_then(|deploy| deploy.preview_of).ok_or_else(refuse)?;
         let name = preview.as_str().strip_prefix(&format!("{of}-")).ok_or_else(refuse)?;
 
         let request = pb::ReservePreviewRequest {

@@ -46,7 +46,7 @@ impl<T: Send + Sync + 'static> Cached<T> {
         fetch: impl Future<Output = Result<T, Error>> + Send + 'static,
     ) -> Result<Arc<T>, Error> {
         let mut slot = self.0.lock().await;
-        let Some(entry) = slot.as_mut().filter(|own| own.fetched_at.elapsed() < MAX_AGE) else {
+        let Some(entry) = slot.as_mut().filter(|entry| entry.fetched_at.elapsed() < MAX_AGE) else {
             let value = Arc::new(fetch.await?);
             *slot = Some(CacheEntry::new(Arc::clone(&value)));
             return Ok(value);

@@ -63,5 +63,5 @@ fn is_own_host(header: &str, hosts: &[String]) -> bool {
     let is_address = name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
     is_address
         || name.eq_ignore_ascii_case("localhost")
-        || hosts.iter().any(|own| own.eq_ignore_ascii_case(name))
+        || hosts.iter().any(|allowed| allowed.eq_ignore_ascii_case(name))
 }

@@ -159,7 +159,8 @@ impl Visit {
 
     /// Returns the problem that a subject has or follows from, unless it has recovered.
     pub(crate) fn find_problem(&self, subject: &ProblemSubject) -> Option<&ClusterProblem> {
-        self.list_problems().find(|own| own.recovered_at.is_none() && own.concerns(subject))
+        self.list_problems()
+            .find(|problem| problem.recovered_at.is_none() && problem.concerns(subject))
     }
 
     /// Returns whether the node reaches no leader, so that what it shows may have changed.

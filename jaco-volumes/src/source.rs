@@ -209,7 +209,9 @@ impl CopySource {
             Handshake::FetchingIndex(file) => {
                 CopyRecord::ReadIndex { offset: file.stream_position()? }
             }
-            Handshake::Done if self.omission.as_ref().is_some_and(|own| !own.is_confirmed) => {
+            Handshake::Done
+                if self.omission.as_ref().is_some_and(|omission| !omission.is_confirmed) =>
+            {
                 return Err(CopyError::Protocol("a narrow capture must be confirmed"));
             }
             Handshake::Done => match self.continue_pass(None)? {
@@ -256,7 +258,9 @@ impl CopySource {
 
     /// Returns the index that the current pass reads and replaces.
     fn index_of_pass(&self) -> PathBuf {
-        self.omission.as_ref().map_or_else(|| self.index(), |own| own.files.watched_index.clone())
+        self.omission
+            .as_ref()
+            .map_or_else(|| self.index(), |omission| omission.files.watched_index.clone())
     }
 
     fn walk(&self, kind: PassKind) -> io::Result<TreeWalk> {

@@ -243,7 +243,7 @@ impl TreeWalk {
         }
 
         let is_wanted =
-            |inode| self.quiet.as_ref().is_none_or(|own| !own.hides(path.root(), inode));
+            |inode| self.quiet.as_ref().is_none_or(|quiet| !quiet.hides(path.root(), inode));
         SortedNames::read(&inode.path(), &self.scratch, is_wanted).map(PendingNames::Listed)
     }
 

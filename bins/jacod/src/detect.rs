@@ -172,20 +172,22 @@ pub(crate) async fn host_addresses() -> io::Result<Vec<HostAddress>> {
     let named = if_addrs::get_if_addrs()?;
     details.extend(kernel.list_addresses().await.map_err(io::Error::other)?);
 
-    let all = named.into_iter().map(|own| HostAddress { ip: own.ip(), interface: own.name });
+    let all = named.into_iter().map(|found| HostAddress { ip: found.ip(), interface: found.name });
     Ok(avoid_floating(all.collect(), &details))
 }
 
 /// Removes JACO's floating address, and moves those of tools such as keepalived to the end. These
 /// have no network of their own, and lie in the network of another address.
 fn avoid_floating(mut all: Vec<HostAddress>, details: &[InterfaceAddress]) -> Vec<HostAddress> {
-    let find = |ip| details.iter().filter(move |own| own.network.addr() == ip);
+    let find = |ip| details.iter().filter(move |detail| detail.network.addr() == ip);
     let is_guest = |ip: IpAddr| {
-        find(ip).any(|own| own.network == ip.into())
-            && details.iter().any(|own| own.network.addr() != ip && own.network.contains(&ip))
+        find(ip).any(|detail| detail.network == ip.into())
+            && details
+                .iter()
+                .any(|detail| detail.network.addr() != ip && detail.network.contains(&ip))
     };
 
-    all.retain(|address| find(address.ip).all(|own| own.role != AddressRole::Floating));
+    all.retain(|address| find(address.ip).all(|detail| detail.role != AddressRole::Floating));
     all.sort_by_key(|address| is_guest(address.ip));
     all
 }

@@ -85,7 +85,7 @@ impl Variables for FileVariables<'_> {
 
     fn differs_in_shell(&self, name: &str) -> bool {
         if let Some(value) = self.around.above.value(name) {
-            let differs = self.file.get(name).is_some_and(|own| own != value);
+            let differs = self.file.get(name).is_some_and(|in_file| in_file != value);
             return self.around.above.differs_in_shell(name)
                 || (differs && self.is_from_shell(name));
         }

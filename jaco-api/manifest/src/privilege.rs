@@ -171,7 +171,7 @@ pub(super) fn is_own_sysctl(name: &str) -> bool {
     // The kernel also accepts `/` as separator.
     let name = name.replace('/', ".");
     OWN.contains(&name.as_str())
-        || ["net.", "fs.mqueue.", "kernel.shm"].iter().any(|own| name.starts_with(own))
+        || ["net.", "fs.mqueue.", "kernel.shm"].iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Returns true if a security option removes rights instead of adding some.

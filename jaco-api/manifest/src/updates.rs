@@ -86,7 +86,7 @@ impl UpdatesDraft {
     /// Returns the rules that a service stores.
     pub(super) fn to_rules(&self, service: &ServiceName) -> UpdateRules {
         let listed = self.listed.iter().find(|listed| listed.name == service.as_str());
-        UpdateRules { include: listed.map(|own| own.is_included), ..self.rules.clone() }
+        UpdateRules { include: listed.map(|entry| entry.is_included), ..self.rules.clone() }
     }
 }
 
@@ -105,7 +105,7 @@ fn decode_services(
     node: &YamlNode,
     report: &mut ProblemList<'_>,
 ) {
-    let mut names: BTreeSet<_> = draft.listed.iter().map(|own| own.name.clone()).collect();
+    let mut names: BTreeSet<_> = draft.listed.iter().map(|entry| entry.name.clone()).collect();
     values::items(node, report, |item, report| {
         let Some(name) = values::some_text(item, report) else { return };
         if names.insert(name.clone()) {

@@ -83,8 +83,9 @@ fn an_encrypted_backup_shows_nothing_until_its_key_unlocks_it() {
         sample_of(b"password=hunter2".to_vec());
     let write = || {
         let mut file = Vec::new();
-        let read =
-            |digest: &Digest| Ok(contents.iter().find(|(own, _)| own == digest).unwrap().1.clone());
+        let read = |digest: &Digest| {
+            Ok(contents.iter().find(|(stored, _)| stored == digest).unwrap().1.clone())
+        };
         write_backup(&mut file, &meta, &data_keys, &[key.recipient()], snapshot.clone(), read)
             .unwrap();
         file

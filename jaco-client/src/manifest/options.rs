@@ -136,7 +136,8 @@ impl ManifestOptions {
         let mut paths = self.compose;
         set_working_directory(files, &mut options);
         options.variable_files = read_sources(files, &self.env_files)?;
-        let is_directory = files.metadata(path).is_ok_and(|own| own.kind == EntryKind::Directory);
+        let is_directory =
+            files.metadata(path).is_ok_and(|metadata| metadata.kind == EntryKind::Directory);
         let jaco_path = if is_directory {
             // Messages name `jaco.yaml` instead of `./jaco.yaml`.
             if path == Path::new(".") { JACO_FILE.into() } else { path.join(JACO_FILE) }

@@ -167,7 +167,7 @@ fn remove_known(
     traefik_config: Option<&str>,
 ) {
     let is_in = |known: &[Diagnostic], problem: &Diagnostic| {
-        known.iter().any(|own| own.path == problem.path && own.message == problem.message)
+        known.iter().any(|seen| seen.path == problem.path && seen.message == problem.message)
     };
     problems.retain(|problem| !is_in(local, problem));
     if problems.iter().all(|problem| problem.file.is_empty()) {

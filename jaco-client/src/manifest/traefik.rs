@@ -112,7 +112,7 @@ fn locate(problem: &mut Diagnostic, offsets: &[FileOffset<'_>]) {
     if problem.line <= 1 && problem.column <= 1 {
         let has_problem = |file: &&FileOffset<'_>| {
             let own = jaco_manifest::check_traefik_config(&file.source.text);
-            own.is_err_and(|own| own.iter().any(|own| own.message == problem.message))
+            own.is_err_and(|problems| problems.iter().any(|found| found.message == problem.message))
         };
         let name = offsets.iter().find(has_problem).map_or(SETTING, |file| &file.source.name);
         name.clone_into(&mut problem.file);

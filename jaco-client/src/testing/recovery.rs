@@ -62,7 +62,7 @@ impl VolumeRecovery for FakeCluster {
 
         self.answer(&r, format!("{change} backup of {volume} {prefix}"), |_| {
             self.edit_transfers(|tables| {
-                let found = tables.backups.iter().rposition(|own| own.id.starts_with(prefix));
+                let found = tables.backups.iter().rposition(|backup| backup.id.starts_with(prefix));
                 let at = found.ok_or_else(|| {
                     let message = format!("{volume} has no backup {prefix:?}");
                     ApiError::from_subcode(ErrorSubcode::BackupNotFound, message)

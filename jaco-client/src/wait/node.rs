@@ -65,7 +65,7 @@ fn judge_remains(goal: NodeGoal, remains: Option<NodeRemains>) -> Verdict {
         {
             Verdict::Waiting(vec![format!("{}: {reason}", detail.summary.node.name)])
         }
-        other => goal.judge(other.as_ref().map(|own| &own.detail)),
+        other => goal.judge(other.as_ref().map(|status| &status.detail)),
     }
 }
 

@@ -93,8 +93,10 @@ impl Action {
             ActionSubject::Repo => visit.who.as_ref().is_some_and(|who| who.role >= Role::Deployer),
             ActionSubject::Problem => {
                 // A node's problem names deployments only in its effects.
-                let problem = visit.list_problems().find(|own| own.id == name);
-                match problem.filter(|own| !matches!(own.about(), Some(ProblemSubject::Node(_)))) {
+                let problem = visit.list_problems().find(|problem| problem.id == name);
+                match problem
+                    .filter(|problem| !matches!(problem.about(), Some(ProblemSubject::Node(_))))
+                {
                     Some(own) if !own.deployments.is_empty() => {
                         own.deployments.iter().all(|name| may_change(name.as_str()))
                     }

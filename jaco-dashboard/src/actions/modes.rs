@@ -39,9 +39,10 @@ pub(super) fn plan_end_of_maintenance(deployment: DeploymentName) -> ActionPlan 
 pub(super) async fn read_expiry(visit: &Visit, name: &DeploymentName) -> Result<Timestamp, Error> {
     // This fails with the right error if the user may not change it.
     visit.client.dry_run(&OperatorAction::Stop { deployment: name.clone() }).await?;
-    let deploy = visit.client.last_deploys().await?.into_iter().find(|own| own.deployment == *name);
+    let deploy =
+        visit.client.last_deploys().await?.into_iter().find(|deploy| deploy.deployment == *name);
     deploy
-        .and_then(|own| own.expires_at)
+        .and_then(|deploy| deploy.expires_at)
         .ok_or_else(|| refuse(ErrorCode::Conflict, format!("{name} is not a preview")))
 }
 

@@ -258,8 +258,9 @@ impl SelectedServices {
 
         // Without such a safety point, the dry run explains the refusal.
         let points = read_updates(visit, &self.deployment).await?.safety_points;
-        let chosen =
-            points.iter().find(|own| revision.map_or(own.is_default, |to| own.revision == to));
+        let chosen = points
+            .iter()
+            .find(|point| revision.map_or(point.is_default, |to| point.revision == to));
         let Some(point) = chosen else { return Ok(plan) };
 
         plan.add_step(format!(

@@ -186,7 +186,7 @@ impl Curve {
     /// Draws a graph with its axes. The script reads the values for its cursor from the attributes.
     pub(crate) fn chart(&self, frame: &ChartFrame<'_>) -> Markup {
         let UsageHistory { start, step, .. } = *frame.history;
-        let values = self.values.iter().map(|value| value.map(|own| self.format(own)));
+        let values = self.values.iter().map(|value| value.map(|number| self.format(number)));
         let values = Vec::from_iter(values.map(Option::unwrap_or_default)).join("|");
         let has_errors = self.measure == Measure::Errors && self.peak > 0.0;
 

@@ -12,20 +12,20 @@ use crate::{
 };
 
 pub(super) fn render_addresses(visit: &Visit, edge: &EdgeStatus) -> Markup {
-    let floating = edge.floating_address.iter().map(|own| {
+    let floating = edge.floating_address.iter().map(|floating| {
         [
-            html! { code { (own.address) } },
-            render_state(visit, own.problem.as_deref()),
-            link_nodes(&own.holder),
+            html! { code { (floating.address) } },
+            render_state(visit, floating.problem.as_deref()),
+            link_nodes(&floating.holder),
             plain("Floating address"),
         ]
     });
-    let records = edge.dns_records.iter().map(|own| {
+    let records = edge.dns_records.iter().map(|records| {
         [
-            html! { code { (own.name) } },
-            render_state(visit, own.problem.as_deref()),
-            link_nodes(&own.nodes),
-            html! { "DNS records" (note(Some(units::join(&own.addresses)))) },
+            html! { code { (records.name) } },
+            render_state(visit, records.problem.as_deref()),
+            link_nodes(&records.nodes),
+            html! { "DNS records" (note(Some(units::join(&records.addresses)))) },
         ]
     });
 

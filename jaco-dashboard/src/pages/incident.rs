@@ -79,10 +79,13 @@ fn find_problem(visit: &Visit) -> Result<&ClusterProblem, Error> {
         before(problem.since, START_TOLERANCE) <= at && problem.ended_at.is_none_or(|end| at <= end)
     };
 
-    let named = visit.list_incidents().filter(|own| own.id == id || own.effect_ids.contains(id));
-    let candidates = named.filter(|own| at.is_none_or(|at| covers(own, at)));
-    let nearest = candidates
-        .min_by_key(|own| (own.id != id, own.since.0.abs_diff(at.unwrap_or(visit.now).0)));
+    let named = visit
+        .list_incidents()
+        .filter(|incident| incident.id == id || incident.effect_ids.contains(id));
+    let candidates = named.filter(|incident| at.is_none_or(|at| covers(incident, at)));
+    let nearest = candidates.min_by_key(|incident| {
+        (incident.id != id, incident.since.0.abs_diff(at.unwrap_or(visit.now).0))
+    });
     nearest.ok_or_else(|| {
         refuse(
             ErrorCode::PathNotFound,
@@ -155,7 +158,7 @@ impl<'a> Incident<'a> {
         if !self.deployments.is_empty() {
             history
                 .services
-                .retain(|name, _| self.deployments.iter().any(|own| own.as_str() == name));
+                .retain(|name, _| self.deployments.iter().any(|shown| shown.as_str() == name));
         }
         let mut revisions = match only {
             Some(name) => client.history(name).await?,

@@ -12,7 +12,8 @@ use crate::{
 };
 
 pub(super) fn render_drills(visit: &Visit, exposure: &Exposure) -> Markup {
-    let names = BTreeSet::from_iter(exposure.volumes.iter().map(|own| &own.volume.deployment));
+    let names =
+        BTreeSet::from_iter(exposure.volumes.iter().map(|exposed| &exposed.volume.deployment));
     let rows = names.iter().map(|name| list_drill(visit, exposure, name));
 
     html! {
@@ -27,7 +28,9 @@ fn list_drill(visit: &Visit, exposure: &Exposure, name: &DeploymentName) -> [Mar
     let drill = exposure.drills.iter().find(|drill| drill.deployment == *name);
     let result = drill.and_then(|drill| drill.result.as_ref());
     let state = match result {
-        _ if drill.is_some_and(|own| own.stage != DrillStage::Ended) => Tone::Busy.badge("running"),
+        _ if drill.is_some_and(|drill| drill.stage != DrillStage::Ended) => {
+            Tone::Busy.badge("running")
+        }
         Some(result) if result.error.is_some() => Tone::Bad.badge("failed"),
         Some(_) => Tone::Good.badge("passed"),
         None => Tone::Idle.badge("never"),

@@ -25,7 +25,9 @@ pub(super) fn render_commits(
     let mut rows = Vec::new();
     for repo in repos {
         let is_shown = |stack: &&StackStatus| only.is_none() || stack.deployment.as_ref() == only;
-        rows.extend(repo.stacks.iter().filter(is_shown).map(|own| list_stack(visit, repo, own)));
+        rows.extend(
+            repo.stacks.iter().filter(is_shown).map(|stack| list_stack(visit, repo, stack)),
+        );
     }
 
     html! {

@@ -127,9 +127,10 @@ pub(super) async fn render_changes(
     records.retain(|record| {
         let owner = find_deployment(record).filter(|_| !deployments.is_empty());
         !is_bookkeeping(record)
-            && owner.is_none_or(|owner| deployments.iter().any(|own| own.as_str() == owner))
+            && owner.is_none_or(|owner| deployments.iter().any(|name| name.as_str() == owner))
     });
-    let (earlier, later): (Vec<_>, Vec<_>) = records.iter().rev().partition(|own| own.at < began);
+    let (earlier, later): (Vec<_>, Vec<_>) =
+        records.iter().rev().partition(|record| record.at < began);
 
     let list = |records: &[&AuditRecord]| {
         let rows = records.iter().take(MAX_CHANGES).map(|record| {

@@ -34,7 +34,7 @@ pub(super) fn render_badge(all: &[DeploymentUpdates], name: &DeploymentName) -> 
 
 pub(super) fn render_images(visit: &Visit, updates: &DeploymentUpdates) -> Markup {
     let rows =
-        Vec::from_iter(updates.images.iter().filter_map(|own| list_image(visit, updates, own)));
+        Vec::from_iter(updates.images.iter().filter_map(|image| list_image(visit, updates, image)));
     html! {
         @if !rows.is_empty() {
             div.heading {
@@ -72,7 +72,8 @@ fn list_image(
 }
 
 pub(super) fn render_safety_points(visit: &Visit, updates: &DeploymentUpdates) -> Markup {
-    let rows = updates.safety_points.iter().map(|own| list_point(visit, &updates.deployment, own));
+    let rows =
+        updates.safety_points.iter().map(|point| list_point(visit, &updates.deployment, point));
     html! {
         @if !updates.safety_points.is_empty() {
             section {

@@ -104,8 +104,8 @@ fn render_last_backup(visit: &Visit, volume: &VolumeDetails) -> Markup {
 }
 
 fn render_exposure(visit: &Visit, volume: &VolumeDetails, exposure: &Exposure) -> Markup {
-    let is_same = |own: &&VolumeExposure| {
-        own.volume.id == volume.id && own.node.as_ref() == Some(&volume.summary.node)
+    let is_same = |exposed: &&VolumeExposure| {
+        exposed.volume.id == volume.id && exposed.node.as_ref() == Some(&volume.summary.node)
     };
     let Some(own) = exposure.volumes.iter().find(is_same) else { return html! {} };
     let limit = own.limit.map(|limit| limit.explain().to_owned());

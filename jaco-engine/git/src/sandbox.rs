@@ -85,7 +85,7 @@ impl Sandbox {
     }
 
     fn hand_over(&self, path: &Path) -> io::Result<()> {
-        self.account.map_or(Ok(()), |own| chown(path, Some(own.uid), Some(own.gid)))
+        self.account.map_or(Ok(()), |account| chown(path, Some(account.uid), Some(account.gid)))
     }
 
     /// Creates a file that only the tools can read.

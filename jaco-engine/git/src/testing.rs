@@ -74,7 +74,7 @@ impl FakeForge {
     /// Points a branch to any commit, like a force push, or deletes it.
     pub fn reset(&self, branch: &str, commit: Option<&GitCommit>) {
         let mut state = self.0.lock_anyway();
-        match state.commits.iter().find(|own| Some(&own.commit) == commit).cloned() {
+        match state.commits.iter().find(|stored| Some(&stored.commit) == commit).cloned() {
             Some(head) => state.branches.insert(branch.to_owned(), head),
             None => state.branches.remove(branch),
         };
@@ -120,7 +120,9 @@ impl FakeForge {
             let size = content.len() as u64;
             entries.insert(path.into(), TreeEntry { kind, id: content.to_owned(), size });
 
-            for parent in Path::new(path).ancestors().skip(1).filter(|own| own.parent().is_some()) {
+            for parent in
+                Path::new(path).ancestors().skip(1).filter(|ancestor| ancestor.parent().is_some())
+            {
                 let entry = TreeEntry { kind: ObjectKind::Directory, id: String::new(), size: 0 };
                 entries.insert(parent.to_owned(), entry);
             }

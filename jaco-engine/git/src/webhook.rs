@@ -43,8 +43,10 @@ impl<'a> WebhookVerifier<'a> {
         let is_signed = |name: &&str| {
             let value = headers.get(*name).and_then(|value| value.to_str().ok());
             let signature =
-                value.and_then(|own| hex::decode(own.trim_start_matches("sha256=")).ok());
-            signature.is_some_and(|own| verify_slices_are_equal(&own, expected.as_ref()).is_ok())
+                value.and_then(|text| hex::decode(text.trim_start_matches("sha256=")).ok());
+            signature.is_some_and(|signature| {
+                verify_slices_are_equal(&signature, expected.as_ref()).is_ok()
+            })
         };
         let has_token = headers.get(TOKEN_HEADER).is_some_and(|token| {
             verify_slices_are_equal(token.as_bytes(), self.secret.as_bytes()).is_ok()

@@ -169,7 +169,10 @@ async fn routes_with_old_guards_are_a_problem_until_they_are_applied_again() {
     assert_eq!(list_outdated(&client).await, [""; 0]);
 
     let (_, warnings) = client.rollback_with_warnings(&shop(), Some(1), &[]).await.unwrap();
-    assert!(warnings.iter().any(|own| own.message.contains("traefik_config")), "{warnings:?}");
+    assert!(
+        warnings.iter().any(|warning| warning.message.contains("traefik_config")),
+        "{warnings:?}"
+    );
     assert_eq!(list_outdated(&client).await, ["traefik/shop"]);
     client.deploy(&guarded(2)).await.unwrap();
 
@@ -218,7 +221,7 @@ async fn no_change_removes_a_guard_without_a_warning_or_shows_its_hash() {
     assert!(removed.message.ends_with(lost), "{removed:?}");
 
     let (_, warnings) = client.rollback_with_warnings(&shop(), Some(1), &[]).await.unwrap();
-    assert!(warnings.iter().any(|own| own.message.ends_with(lost)), "{warnings:?}");
+    assert!(warnings.iter().any(|warning| warning.message.ends_with(lost)), "{warnings:?}");
 }
 
 #[tokio::test]

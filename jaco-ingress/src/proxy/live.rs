@@ -167,7 +167,9 @@ impl LiveConfig {
     ) -> bool {
         match path.strip_suffix('/') {
             None | Some("") => false,
-            Some(bare) => self.find_route(host, bare).is_none_or(|own| !Arc::ptr_eq(own, route)),
+            Some(bare) => {
+                self.find_route(host, bare).is_none_or(|found| !Arc::ptr_eq(found, route))
+            }
         }
     }
 

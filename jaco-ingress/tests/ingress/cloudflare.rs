@@ -90,7 +90,8 @@ impl Account {
         if !matches!(record["ttl"].as_u64(), Some(1 | 60..=86_400)) {
             return refuse(400, 1_004, "DNS Validation Error");
         }
-        let is_same = |own: &Value| ["name", "type", "content"].iter().all(|k| own[k] == record[k]);
+        let is_same =
+            |stored: &Value| ["name", "type", "content"].iter().all(|k| stored[k] == record[k]);
         if self.records.iter().any(is_same) {
             return refuse(400, 81_058, "An identical record already exists.");
         }
@@ -150,7 +151,7 @@ impl MockCloudflare {
 
     fn list_contents(&self, name: &str) -> Vec<String> {
         let records = self.account.lock().unwrap().list(name);
-        records.iter().map(|own| own["content"].as_str().unwrap().replace('"', "")).collect()
+        records.iter().map(|record| record["content"].as_str().unwrap().replace('"', "")).collect()
     }
 }
 

@@ -38,7 +38,8 @@ fn bridge_damage(bridge: &BridgeLink, snapshot: &InterfaceSnapshot) -> Vec<Bridg
     let belongs = |port: &&InterfaceInfo| {
         let peer_addresses = snapshot.peer_addresses.get(&port.index);
         let within = |block: &ipnet::IpNet| {
-            peer_addresses.is_some_and(|held| held.iter().any(|own| block.contains(&own.addr())))
+            peer_addresses
+                .is_some_and(|held| held.iter().any(|address| block.contains(&address.addr())))
         };
         bridge.addresses.iter().any(within)
     };

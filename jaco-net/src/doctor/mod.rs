@@ -234,7 +234,7 @@ async fn check_mesh(desired: &DesiredNetwork, device: Option<&dyn MeshDevice>) -
 /// Returns the mesh address of this node of the same family as `like`.
 fn own_address(mesh: &DesiredMesh, like: IpAddr) -> Option<IpAddr> {
     let own = mesh.config.addresses.iter().map(IpNet::addr);
-    own.into_iter().find(|own| own.is_ipv4() == like.is_ipv4())
+    own.into_iter().find(|address| address.is_ipv4() == like.is_ipv4())
 }
 
 /// Returns the message of an error with those of its sources.

@@ -99,7 +99,11 @@ async fn run_listeners(
     loop {
         let desired: BTreeSet<SocketAddr> = {
             let serving = serving.borrow_and_update();
-            serving.addresses.iter().map(|own| SocketAddr::new(*own, serving.port)).collect()
+            serving
+                .addresses
+                .iter()
+                .map(|address| SocketAddr::new(*address, serving.port))
+                .collect()
         };
         listeners.retain(|at, listener: &mut tokio::task::AbortHandle| {
             let keep = desired.contains(at) && !listener.is_finished();

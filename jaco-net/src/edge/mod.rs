@@ -113,13 +113,13 @@ pub fn find_network(
     all: &[InterfaceAddress],
     address: IpAddr,
 ) -> Result<&InterfaceAddress, FloatingError> {
-    let own = || all.iter().filter(|own| own.role != AddressRole::Floating);
-    if own().any(|own| own.network.addr() == address) {
+    let own = || all.iter().filter(|held| held.role != AddressRole::Floating);
+    if own().any(|held| held.network.addr() == address) {
         return Err(FloatingError::OwnAddress);
     }
 
-    let around = own().filter(|own| own.network.contains(&address));
-    let closest = around.min_by_key(|own| std::cmp::Reverse(own.network.prefix_len()));
+    let around = own().filter(|held| held.network.contains(&address));
+    let closest = around.min_by_key(|held| std::cmp::Reverse(held.network.prefix_len()));
     let closest = closest.ok_or(FloatingError::NoNetwork)?;
     let network = closest.network.trunc();
     if address == network.network() || (address.is_ipv4() && address == network.broadcast()) {

@@ -70,7 +70,7 @@ impl NeighbourSocket {
             getifaddrs()?.filter_map(|entry| entry.address?.as_link_addr().copied()).collect();
 
         if address.is_ipv4() {
-            let own = links.iter().find(|own| own.ifindex() == link.index as usize);
+            let own = links.iter().find(|other| other.ifindex() == link.index as usize);
             bind(socket.as_raw_fd(), own.ok_or(Errno::NODEV)?)?;
         } else {
             setsockopt(&socket, sockopt::BindToDevice, &link.name.clone().into())?;

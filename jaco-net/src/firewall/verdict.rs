@@ -164,11 +164,11 @@ impl Ruleset {
     fn seen_within(&self, packet: &Packet) -> Seen {
         let source = packet.source;
         let destination = packet.destination;
-        if source == destination || self.other_addresses(source).any(|own| own == destination) {
+        if source == destination || self.other_addresses(source).any(|other| other == destination) {
             return Seen::Host;
         }
         let mut others = self.other_addresses(source);
-        if let Some(own) = others.find(|own| self.share_scope(*own, destination)) {
+        if let Some(own) = others.find(|other| self.share_scope(*other, destination)) {
             return Seen::Rewritten(own);
         }
         if packet.translated && !self.is_policed(source) { Seen::Host } else { Seen::Kept }
@@ -208,7 +208,8 @@ impl Ruleset {
         if let Some(bridge) = self.bridges.get(from) {
             // A multi-homed container answers over the interface that leads to the client, whatever
             // address the client used.
-            let is_other_address = self.other_addresses(source).any(|own| has_address(bridge, own));
+            let is_other_address =
+                self.other_addresses(source).any(|other| has_address(bridge, other));
             return has_address(bridge, source)
                 || is_other_address
                 || packet.payload == Payload::Neighbour;
@@ -263,7 +264,7 @@ impl Ruleset {
     /// Returns true if the local container with `address` is in the network of `peer` with another
     /// of its addresses.
     fn shares_other_network(&self, address: IpAddr, peer: IpAddr) -> bool {
-        self.other_addresses(address).any(|own| self.share_scope(own, peer))
+        self.other_addresses(address).any(|other| self.share_scope(other, peer))
     }
 
     /// Checks a packet to a process of this host.

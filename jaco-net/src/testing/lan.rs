@@ -51,14 +51,14 @@ impl FakeLan {
 
     /// Removes the floating addresses of a host that has lost its power.
     pub fn switch_off(&self, host: usize) {
-        self.0.lock_anyway().expiries.retain(|(own, _), _| *own != host);
+        self.0.lock_anyway().expiries.retain(|(holder, _), _| *holder != host);
     }
 
     /// Lists the hosts that have an address.
     #[must_use]
     pub fn list_holders(&self, address: IpAddr) -> Vec<usize> {
         let held = self.list_held().into_iter();
-        held.filter(|(_, own)| *own == address).map(|(host, _)| host).collect()
+        held.filter(|(_, claimed)| *claimed == address).map(|(host, _)| host).collect()
     }
 
     /// Returns the host that accepts the clients' packets for an address.

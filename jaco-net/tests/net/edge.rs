@@ -48,7 +48,7 @@ fn run_in<T: Send>(host: &Namespace, work: impl AsyncFnOnce(KernelInterfaces) ->
 
 impl Lan {
     fn hold(&self) {
-        run_in(&self.host, async |own| own.hold(self.floating, MAX_ADDRESS_LIFETIME).await)
+        run_in(&self.host, async |kernel| kernel.hold(self.floating, MAX_ADDRESS_LIFETIME).await)
             .unwrap();
     }
 
@@ -61,7 +61,7 @@ impl Lan {
 #[test]
 fn a_held_address_is_served_and_found_but_is_no_source() {
     for lan in connect_both() {
-        let probe = |from| run_in(from, async |own| own.probe(lan.floating).await).unwrap();
+        let probe = |from| run_in(from, async |kernel| kernel.probe(lan.floating).await).unwrap();
         lan.hold();
         let listener = lan.host.inside(|| TcpListener::bind((lan.floating, 80))).unwrap();
         assert!(lan.connects(&listener, Duration::from_secs(10)));
@@ -75,7 +75,7 @@ fn a_held_address_is_served_and_found_but_is_no_source() {
         socket.connect(peer).unwrap();
         assert_eq!(socket.local_addr().unwrap().ip().to_canonical(), lan.own);
 
-        run_in(&lan.host, async |own| own.release(lan.floating).await).unwrap();
+        run_in(&lan.host, async |kernel| kernel.release(lan.floating).await).unwrap();
         assert_eq!(probe(&lan.neighbour), None);
     }
 }
@@ -89,10 +89,10 @@ fn an_announcement_redirects_the_neighbours_and_a_probe_does_not() {
         lan.neighbour.ip(&Vec::from_iter(entry.split(' ')));
         let is_redirected = || !lan.neighbour.ip(&["neigh"]).contains(PREVIOUS_HOLDER);
 
-        run_in(&lan.host, async |own| own.probe(lan.floating).await).unwrap();
+        run_in(&lan.host, async |kernel| kernel.probe(lan.floating).await).unwrap();
         assert!(!is_redirected());
         lan.hold();
-        run_in(&lan.host, async |own| own.announce(lan.floating).await).unwrap();
+        run_in(&lan.host, async |kernel| kernel.announce(lan.floating).await).unwrap();
         assert!(is_redirected());
     }
 }
@@ -104,7 +104,7 @@ fn a_deferred_connection_waits_and_is_not_refused() {
         let listener = lan.host.inside(|| TcpListener::bind((lan.floating, 80))).unwrap();
         assert!(lan.connects(&listener, Duration::from_secs(10)));
 
-        run_in(&lan.host, async |own| own.defer_connections(lan.floating).await).unwrap();
+        run_in(&lan.host, async |kernel| kernel.defer_connections(lan.floating).await).unwrap();
         assert!(!lan.connects(&listener, Duration::from_millis(100)));
         assert!(lan.connects(&listener, Duration::from_secs(20)), "the rule expires");
     }
@@ -119,7 +119,7 @@ fn the_hosts_own_address_is_never_changed() {
             interfaces.release(lan.own).await.unwrap();
 
             let all = interfaces.list_addresses().await.unwrap();
-            let own = all.iter().find(|own| own.network.addr() == lan.own).unwrap();
+            let own = all.iter().find(|held| held.network.addr() == lan.own).unwrap();
             assert_eq!(own.role, AddressRole::Own);
         });
     }

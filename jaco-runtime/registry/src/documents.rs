@@ -27,7 +27,7 @@ pub(crate) struct ImageConfig {
 
 pub(crate) fn is_digest(text: &str) -> bool {
     let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-    text.strip_prefix("sha256:").is_some_and(|own| own.len() == 64 && own.bytes().all(is_digit))
+    text.strip_prefix("sha256:").is_some_and(|hex| hex.len() == 64 && hex.bytes().all(is_digit))
 }
 
 fn read_digest(descriptor: &Value) -> Option<String> {
@@ -60,7 +60,7 @@ impl ImageConfig {
     pub(crate) fn parse(body: &[u8]) -> Option<Self> {
         let document: Value = serde_json::from_slice(body).ok()?;
         let created =
-            document["created"].as_str().and_then(|own| own.parse::<jiff::Timestamp>().ok());
+            document["created"].as_str().and_then(|text| text.parse::<jiff::Timestamp>().ok());
         let created_at = created.map(|at| Timestamp::from_system_time(at.into()));
         Some(Self { platform: read_platform(&document)?, created_at })
     }

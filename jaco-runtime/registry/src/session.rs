@@ -91,7 +91,8 @@ impl RegistrySession {
         response: &RegistryResponse,
     ) -> Result<(), RegistryFailure> {
         let headers = response.headers.get_all(WWW_AUTHENTICATE).into_iter();
-        let challenge = LoginChallenge::from_headers(headers.filter_map(|own| own.to_str().ok()));
+        let challenge =
+            LoginChallenge::from_headers(headers.filter_map(|value| value.to_str().ok()));
         let unknown = || RegistryFailure::UnknownChallenge(self.client.host.clone());
         self.challenge = Some(challenge.ok_or_else(unknown)?);
         Ok(())
@@ -151,7 +152,7 @@ impl RegistrySession {
             }
             _ => {
                 let query = encode_fields([
-                    ("account", credential.map(|own| own.username.as_str())),
+                    ("account", credential.map(|credential| credential.username.as_str())),
                     ("service", service),
                     ("scope", (!scope.is_empty()).then_some(scope)),
                 ]);

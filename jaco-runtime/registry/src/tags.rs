@@ -52,7 +52,8 @@ impl TagReader {
             return Ok(None);
         };
         let header = response.headers.get("docker-content-digest");
-        if let Some(digest) = header.and_then(|own| own.to_str().ok()).filter(|own| is_digest(own))
+        if let Some(digest) =
+            header.and_then(|value| value.to_str().ok()).filter(|text| is_digest(text))
         {
             return Ok(Some(digest.to_owned()));
         }
@@ -106,7 +107,9 @@ impl TagReader {
         let path = format!("manifests/{digest}");
         let response = self.request(Method::GET, image, &path, credential).await?;
         response
-            .map(|own| ImageManifest::parse(&own.body).ok_or_else(|| self.refuse_document()))
+            .map(|response| {
+                ImageManifest::parse(&response.body).ok_or_else(|| self.refuse_document())
+            })
             .transpose()
     }
 

@@ -190,8 +190,8 @@ impl FakeRegistry {
         tags: &[&str],
         password: Option<&str>,
     ) -> Result<Vec<String>, RegistryError> {
-        let credential =
-            password.map(|own| Credential { username: "bob".into(), password: own.into() });
+        let credential = password
+            .map(|password| Credential { username: "bob".into(), password: password.into() });
         let mut reader =
             TagReader::new(&self.address.parse().unwrap(), true, Path::new("/nonexistent"))?;
         let mut digests = Vec::new();
@@ -212,7 +212,7 @@ async fn a_tag_costs_one_head_request_after_the_first_challenge() {
         assert_eq!(digests, vec![digest("a"); 3]);
 
         let requests = registry.requests.lock().unwrap();
-        let count = |start| requests.iter().filter(|own| own.starts_with(start)).count();
+        let count = |start| requests.iter().filter(|request| request.starts_with(start)).count();
         assert_eq!([count("HEAD"), count("GET /token"), count("GET /v2")], [heads, tokens, 0]);
     }
 }

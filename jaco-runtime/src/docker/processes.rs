@@ -56,7 +56,7 @@ fn search(proc: &Path, id: &str) -> io::Result<Vec<Pid>> {
 
 /// Returns whether a process has ended, and only waits for its parent, which may be dead too.
 fn is_zombie(status: &str) -> bool {
-    let has_line = |line: &str| status.lines().any(|own| own == line);
+    let has_line = |line: &str| status.lines().any(|found| found == line);
 
     // The first thread may end before the others.
     has_line("State:\tZ (zombie)") && has_line("Threads:\t1")

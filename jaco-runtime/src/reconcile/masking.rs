@@ -117,7 +117,10 @@ impl KnownSecrets {
     fn add_driver_option(&mut self, name: &str, value: &str) {
         self.add_variable(name, value);
         if name == "o" {
-            value.split(',').filter(|option| option.contains('=')).for_each(|own| self.add(own));
+            value
+                .split(',')
+                .filter(|option| option.contains('='))
+                .for_each(|option| self.add(option));
         }
     }
 

@@ -113,7 +113,7 @@ impl ObservationStore {
         let replicas = lock(&self.replicas);
         replicas
             .iter()
-            .filter_map(|(id, own)| Some((id.clone(), own.observation.clone()?)))
+            .filter_map(|(id, entry)| Some((id.clone(), entry.observation.clone()?)))
             .collect()
     }
 

@@ -57,7 +57,8 @@ impl ArchiveOutline {
         let prefix = self
             .prefix
             .get_or_insert_with(|| directories.iter().map(|name| name.to_vec()).collect());
-        let shared = prefix.iter().zip(directories).take_while(|(own, other)| own == other).count();
+        let shared =
+            prefix.iter().zip(directories).take_while(|(part, other)| part == other).count();
         prefix.truncate(shared);
     }
 

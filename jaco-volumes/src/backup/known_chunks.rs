@@ -148,8 +148,8 @@ impl IndexedFile<'_> {
         while let Some(block) = self.known.index.take_block(end)? {
             self.blocks.push_back(block);
         }
-        let from_start = self.blocks.iter().skip_while(|own| own.offset + BLOCK_BYTES <= start);
-        Ok(from_start.take_while(|own| own.offset < end).copied().collect())
+        let from_start = self.blocks.iter().skip_while(|block| block.offset + BLOCK_BYTES <= start);
+        Ok(from_start.take_while(|block| block.offset < end).copied().collect())
     }
 
     fn digest(&mut self, chunk: Chunk) -> io::Result<ChunkDigest> {
@@ -195,7 +195,7 @@ impl Content for IndexedFile<'_> {
 
     fn remember(&mut self, chunk: Chunk) -> io::Result<()> {
         let digest = self.digest(chunk)?;
-        let passed = self.blocks.partition_point(|own| own.offset + BLOCK_BYTES <= chunk.end());
+        let passed = self.blocks.partition_point(|block| block.offset + BLOCK_BYTES <= chunk.end());
         self.blocks.drain(..passed);
         self.known.write(&CatalogRecord::Chunk(chunk, digest))
     }

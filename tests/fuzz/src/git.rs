@@ -26,7 +26,7 @@ pub(crate) fn read(data: &[u8]) {
     let files = CommitFiles::new(Arc::new(tree), "shop", Err("no key"));
     for (path, _) in &entries {
         if let Ok(content) = files.read(Path::new(path), u64::MAX) {
-            assert!(entries.iter().any(|(_, own)| own.as_bytes() == content));
+            assert!(entries.iter().any(|(_, data)| data.as_bytes() == content));
         }
     }
 }

@@ -90,7 +90,10 @@ pub(crate) fn interpolation(data: &[u8]) {
 pub(crate) fn challenge(data: &[u8]) {
     // A digest becomes a part of a URL.
     for digest in jaco_registry::fuzzing::list_digests(data) {
-        assert!(digest.chars().all(|own| own.is_ascii_alphanumeric() || own == ':'), "{digest}");
+        assert!(
+            digest.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == ':'),
+            "{digest}"
+        );
     }
 
     let Some(text) = super::text(data) else { return };

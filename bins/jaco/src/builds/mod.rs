@@ -98,8 +98,8 @@ pub(crate) async fn provide_images(
     let prepared = builds.iter().map(prepare).collect::<Result<Vec<_>, Error>>()?;
     for (build, (platform, secrets)) in builds.iter().zip(prepared) {
         out.say(&format!("Building {deployment}/{}", build.service));
-        let foreign =
-            platform.filter(|platform| own.as_ref().is_none_or(|own| !runs_on(platform, own)));
+        let foreign = platform
+            .filter(|platform| own.as_ref().is_none_or(|native| !runs_on(platform, native)));
         let image = build_image(build, foreign, &secrets, manifest, out).await?;
         let name = name_image(&deployment, &build.service, &image.id)?;
         if options.stage == BuildStage::Push {

@@ -140,7 +140,7 @@ pub async fn run_offline(
 
 /// Returns the daemon beside this program, or the name with which `PATH` is searched.
 fn find_daemon() -> PathBuf {
-    let beside = std::env::current_exe().map(|own| own.with_file_name(DAEMON));
+    let beside = std::env::current_exe().map(|exe| exe.with_file_name(DAEMON));
     beside.ok().filter(|path| path.is_file()).unwrap_or_else(|| DAEMON.into())
 }
 

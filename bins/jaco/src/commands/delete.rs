@@ -72,7 +72,8 @@ pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result
     let names = deleted.volumes.iter().filter(|name| args.volumes || !adopted.contains(name));
     let is_on_server = |name: &&String| {
         let is_named = |volume: &VolumeDetails| volume.summary.name == **name;
-        uses_trash && volumes.iter().any(|own| is_named(own) && own.kind == VolumeKind::Network)
+        uses_trash
+            && volumes.iter().any(|volume| is_named(volume) && volume.kind == VolumeKind::Network)
     };
     let (on_servers, names): (Vec<_>, Vec<_>) = names.partition(is_on_server);
     let [on_servers, names] = [on_servers, names].map(|names| {
@@ -156,7 +157,8 @@ fn name_remaining_volume(volume: &VolumeDetails) -> String {
 fn report_remaining_data(volumes: &[VolumeDetails], out: &Output) {
     let mut deleted = volumes.to_vec();
     deleted.retain(|volume| volume.origin == VolumeOrigin::Created);
-    let backed_up = deleted.iter().filter(|v| v.backup.as_ref().is_some_and(|own| own.count > 0));
+    let backed_up =
+        deleted.iter().filter(|v| v.backup.as_ref().is_some_and(|backups| backups.count > 0));
     let ids: BTreeSet<_> = backed_up.map(|volume| one_line(&volume.id)).collect();
     if !ids.is_empty() {
         out.say(&format!(

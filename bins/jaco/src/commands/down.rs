@@ -145,6 +145,6 @@ fn is_declared(compose: &Value, volume: &VolumeDetails) -> bool {
             .summary
             .services
             .iter()
-            .all(|own| compose["services"].get(own.as_str()).is_some()),
+            .all(|service| compose["services"].get(service.as_str()).is_some()),
     }
 }

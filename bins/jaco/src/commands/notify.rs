@@ -194,7 +194,7 @@ async fn warn_of_idle_options(filter: &NotificationFilter, client: &Client, out:
 
     // A glob is often meant for deployments to come. The target has been added, so a failure here is
     // no failure of the command.
-    let mut names = filter.deployments.iter().filter_map(|own| own.parse().ok()).peekable();
+    let mut names = filter.deployments.iter().filter_map(|name| name.parse().ok()).peekable();
     if names.peek().is_some()
         && let Ok(view) = client.status(&StatusQuery::default()).await
     {

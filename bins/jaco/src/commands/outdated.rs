@@ -48,8 +48,9 @@ pub async fn run(
     let service = target.and_then(|target| target.service);
     let mut rows = Vec::new();
     for DeploymentUpdates { deployment, images, .. } in &deployments {
-        let selected =
-            images.iter().filter(|own| service.as_ref().is_none_or(|name| own.service == *name));
+        let selected = images
+            .iter()
+            .filter(|image| service.as_ref().is_none_or(|name| image.service == *name));
         rows.extend(selected.map(|image| ImageRow { deployment, image }));
     }
     let skipped = rows.iter().filter(|row| row.image.state == ImageUpdateState::Skipped).count();
@@ -74,11 +75,12 @@ pub async fn run(
 
 fn print_times(deployments: &[DeploymentUpdates], args: &OutdatedArgs, out: &Output) {
     if args.cached
-        && let Some(oldest) = deployments.iter().filter_map(|own| own.checked_at).min()
+        && let Some(oldest) = deployments.iter().filter_map(|status| status.checked_at).min()
     {
         out.say(&format!("Checked {} ago.", age(out.now(), oldest)));
     }
-    for status in deployments.iter().filter(|own| args.all || own.list_outdated().next().is_some())
+    for status in
+        deployments.iter().filter(|status| args.all || status.list_outdated().next().is_some())
     {
         if let Some(at) = status.next_update_at {
             out.say(&format!(

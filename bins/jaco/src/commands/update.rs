@@ -105,7 +105,7 @@ async fn update_all(args: &UpdateArgs, client: &Client, out: &mut Output) -> Res
         let message = format!("the update of {} has failed", units::join(failed));
         return Err(Error::UpdatesIncomplete { message, reasons: Vec::new() });
     }
-    require_checked(checked.iter().flat_map(|own| &own.images))
+    require_checked(checked.iter().flat_map(|status| &status.images))
 }
 
 async fn update(

@@ -43,7 +43,8 @@ impl LastServer {
 
     /// Moves the server that has answered last to the front.
     pub(super) fn prefer(&self, servers: &mut [String]) {
-        let Some(position) = servers.iter().position(|own| normalize(own) == self.server) else {
+        let Some(position) = servers.iter().position(|known| normalize(known) == self.server)
+        else {
             return;
         };
 
@@ -74,7 +75,10 @@ mod tests {
     fn list_order(context: &str, first: usize, env: &Environment) -> Vec<usize> {
         let mut servers: Vec<_> = SERVERS[first..].iter().map(ToString::to_string).collect();
         LastServer::load(context, env).unwrap().prefer(&mut servers);
-        servers.iter().map(|server| SERVERS.iter().position(|own| own == server).unwrap()).collect()
+        servers
+            .iter()
+            .map(|server| SERVERS.iter().position(|known| known == server).unwrap())
+            .collect()
     }
 
     #[test]

@@ -171,7 +171,8 @@ async fn wait_for_node(
 
 /// Lists the ports of a node's API and of Raft at one address.
 fn list_ports(node: &Node, address: IpAddr) -> [SocketAddr; 2] {
-    [node.facts.api_addr, node.facts.raft_addr].map(|own| SocketAddr::new(address, own.port()))
+    [node.facts.api_addr, node.facts.raft_addr]
+        .map(|listener| SocketAddr::new(address, listener.port()))
 }
 
 /// A port of a node that a host cannot reach.

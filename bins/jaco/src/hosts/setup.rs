@@ -90,7 +90,7 @@ impl CheckedHost {
             && peer.is_some_and(is_public_address)
             && !facts.configures("advertise_addr")
         {
-            advertise = facts.source_address.filter(|own| is_public_address(*own));
+            advertise = facts.source_address.filter(|source| is_public_address(*source));
         }
 
         Ok(Self { shell, facts, cluster, package, advertise })

@@ -46,7 +46,8 @@ async fn list(name: Option<&str>, client: &Client) -> Result<VolumeBackupList, E
 
     let is_named = |deployment: &DeploymentName| Some(deployment.as_str()) == name;
     let mut all = client.volume_backups(None).await?;
-    all.backups.retain(|own| own.volumes.iter().any(|stored| is_named(&stored.volume.deployment)));
+    all.backups
+        .retain(|backup| backup.volumes.iter().any(|stored| is_named(&stored.volume.deployment)));
 
     if all.backups.is_empty() && all.problems.is_empty() {
         let volumes = client.volume_details(false).await?;
@@ -128,9 +129,11 @@ async fn list_unknown_volumes(client: &Client) -> Result<Vec<String>, jaco_clien
     transfers.retain(|transfer| !transfer.has_ended());
 
     let mut ids = Vec::new();
-    for volume in backups.iter().rev().flat_map(|own| &own.volumes).map(|stored| &stored.volume) {
+    for volume in
+        backups.iter().rev().flat_map(|backup| &backup.volumes).map(|stored| &stored.volume)
+    {
         let is_known =
-            known.iter().any(|own| own.id == volume.id || own.summary.name == volume.name)
+            known.iter().any(|listed| listed.id == volume.id || listed.summary.name == volume.name)
                 || transfers.iter().any(|transfer| transfer.volumes.contains(volume));
         if !is_known && !ids.contains(&volume.id) {
             ids.push(volume.id.clone());

@@ -36,10 +36,11 @@ fn describe_worst(
     now: Timestamp,
 ) -> String {
     let (bare, others): (Vec<&VolumeExposure>, Vec<&VolumeExposure>) =
-        volumes.iter().partition(|own| *select(own) == ExpectedLoss::Everything);
+        volumes.iter().partition(|exposed| *select(exposed) == ExpectedLoss::Everything);
 
     if !bare.is_empty() && !others.is_empty() {
-        let ids = Vec::from_iter(BTreeSet::from_iter(bare.iter().map(|own| &*own.volume.id)));
+        let ids =
+            Vec::from_iter(BTreeSet::from_iter(bare.iter().map(|exposed| &*exposed.volume.id)));
         let (named, rest) = ids.split_at(ids.len().min(MAX_NAMED_VOLUMES));
         let more =
             if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
@@ -47,7 +48,7 @@ fn describe_worst(
     }
 
     // A loss without a recovery point sorts first.
-    let losses = volumes.iter().map(|own| select(own));
+    let losses = volumes.iter().map(|exposed| select(exposed));
     let worst = losses.min_by_key(|loss| loss.recovery_point().map(|point| point.taken_at));
     describe_loss(worst.unwrap_or(&ExpectedLoss::Nothing), now)
 }
@@ -88,8 +89,8 @@ pub(crate) fn print(exposure: &Exposure, out: &mut Output) -> Result<(), Error> 
         for (name, volumes) in group_by_application(exposure) {
             table.row([
                 name.as_str().into(),
-                describe_worst(&volumes, |own| &own.if_node_lost, now).into(),
-                describe_worst(&volumes, |own| &own.if_all_lost, now).into(),
+                describe_worst(&volumes, |exposed| &exposed.if_node_lost, now).into(),
+                describe_worst(&volumes, |exposed| &exposed.if_all_lost, now).into(),
                 describe_drill(find_drill_result(exposure, name), now).into(),
             ]);
         }
@@ -124,8 +125,9 @@ pub(crate) async fn warn_of_outages(exposure: &Exposure, client: &Client, out: &
 
     let mut has_outage = false;
     for name in nodes.filter(|node| node.condition == NodeCondition::Down).map(|node| node.name) {
-        let is_there = |own: &&VolumeExposure| own.node.as_ref() == Some(&name);
-        let volumes = exposure.volumes.iter().filter(is_there).map(|own| own.volume.clone());
+        let is_there = |exposed: &&VolumeExposure| exposed.node.as_ref() == Some(&name);
+        let volumes =
+            exposure.volumes.iter().filter(is_there).map(|exposed| exposed.volume.clone());
         let volumes = VolumeRef::join(&Vec::from_iter(volumes));
         if !volumes.is_empty() {
             has_outage = true;
@@ -153,10 +155,10 @@ pub(crate) fn suggest_next_step(exposure: &Exposure, out: &Output) {
         out.say("Next: `jaco protect --to s3://HOST/BUCKET` backs everything up each night.");
     } else if steps.contains(&ProtectionStep::BackUp) {
         out.say("Next: `jaco protect --now` takes the backups that the target lacks.");
-    } else if let Some(untried) = exposure.volumes.iter().find(|own| {
-        let result = find_drill_result(exposure, &own.volume.deployment);
-        own.limit.is_none()
-            && !own.services.is_empty()
+    } else if let Some(untried) = exposure.volumes.iter().find(|exposed| {
+        let result = find_drill_result(exposure, &exposed.volume.deployment);
+        exposed.limit.is_none()
+            && !exposed.services.is_empty()
             && result.is_none_or(|result| result.error.is_some())
     }) {
         let name = &untried.volume.deployment;

@@ -52,7 +52,7 @@ fn rollout(d: &DeploymentStatus, r: &RolloutStatus) -> String {
     // An active deployment repeats the cause of a failed rollout only if that was rolled back.
     let reasons = d.reason.as_ref().zip(r.reason.as_ref());
     let is_restored = d.state == DeploymentState::Active
-        && reasons.is_some_and(|(own, cause)| own.ends_with(cause));
+        && reasons.is_some_and(|(reason, cause)| reason.ends_with(cause));
     match r.from {
         failed if is_restored => format!("{failed} ROLLED_BACK"),
         0 => format!("{} {}", r.to, upper(&r.phase)),

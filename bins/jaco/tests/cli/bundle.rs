@@ -56,7 +56,9 @@ impl BundleHost {
     async fn crash_until_quoted(&self, client: &Client) {
         let began = Instant::now();
         loop {
-            for container in self.runtime.containers().iter().filter(|own| own.status.is_alive()) {
+            for container in
+                self.runtime.containers().iter().filter(|container| container.status.is_alive())
+            {
                 self.runtime.write_line(&container.id, &format!("error: bad password {SECRET}"));
                 self.runtime.exit(&container.id, 3);
             }

@@ -98,9 +98,9 @@ pub(super) fn render_table(samples: &Samples) -> String {
         let _ = writeln!(table, "| {title} | {first} | {} | |", summarize(own_values));
 
         // A factor above 1 is an advantage: a higher rate, or a lower cost.
-        let factor = |(own, other): (&f64, &f64)| match measure {
-            Measure::Rate(_) => own / other,
-            Measure::Cost(_) => other / own,
+        let factor = |(ours, other): (&f64, &f64)| match measure {
+            Measure::Rate(_) => ours / other,
+            Measure::Cost(_) => other / ours,
         };
         for (name, values) in &programs[1..] {
             let factors: Vec<_> = own_values.iter().zip(*values).map(factor).collect();

@@ -40,7 +40,8 @@ pub(crate) fn spread_failover(
     let global = document.services.iter().filter(|(_, (schedule, _))| schedule.is_global());
     exempt_services.extend(global.map(|(service, _)| service.clone()));
 
-    let of_services = exempt_services.iter().flat_map(|own| &document.services[own].0.volumes);
+    let of_services =
+        exempt_services.iter().flat_map(|service| &document.services[service].0.volumes);
     let uncopied = document.volumes.values().filter(|spec| {
         network_address(&spec.driver_opts).is_some() || is_in_memory(&spec.driver_opts)
     });
@@ -56,7 +57,8 @@ pub(crate) fn spread_failover(
         }
 
         let named = schedule.copy_policies.iter_mut();
-        let named = named.filter(|(name, _)| !exempt_volumes.contains(*name)).map(|(_, own)| own);
+        let named =
+            named.filter(|(name, _)| !exempt_volumes.contains(*name)).map(|(_, volume)| volume);
         for policy in named.chain(schedule.anonymous_policies.by_path.values_mut()) {
             default.complete(policy, service, report);
         }
@@ -114,8 +116,9 @@ impl CopyDraft {
         let path = path.trim_end_matches('/');
 
         let mut mounts = container.mounts.iter();
-        let is_covered = mounts
-            .any(|own| own.target.trim_end_matches('/') == path && !is_anonymous(&own.source));
+        let is_covered = mounts.any(|mount| {
+            mount.target.trim_end_matches('/') == path && !is_anonymous(&mount.source)
+        });
         let (message, hint) = if !path.starts_with('/') {
             ("the path of an anonymous volume must be absolute", "write it as in `redis:/data`")
         } else if is_covered {

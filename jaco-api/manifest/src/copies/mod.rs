@@ -243,7 +243,8 @@ impl CopyDraft {
         };
 
         self.attach_to_named(document, &name, knows_storage, report);
-        let users = document.services.iter().filter(|(_, (own, _))| own.volumes.contains(&name));
+        let users =
+            document.services.iter().filter(|(_, (service, _))| service.volumes.contains(&name));
         users.map(|(service, _)| service.clone()).collect()
     }
 

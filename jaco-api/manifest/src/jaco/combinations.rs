@@ -62,7 +62,8 @@ fn find_unused_contact(root: &YamlNode, jaco: &JacoDraft) -> Option<DefeatedOpti
 /// Finds nginx's `allow …; deny all`, which here denies everybody.
 fn find_denied_allowance(route: &RouteDraft) -> Option<DefeatedOption> {
     let deny = &route.options.deny;
-    let block = route.options.allow.iter().find(|own| deny.iter().any(|d| d.contains(*own)))?;
+    let block =
+        route.options.allow.iter().find(|allowed| deny.iter().any(|d| d.contains(*allowed)))?;
     Some(DefeatedOption {
         key: "allow",
         message: format!("`{block}` is not allowed, because `deny` contains it and wins"),

@@ -209,7 +209,8 @@ impl<'a> LabelledContainer<'a> {
     /// Adds the services and the router that Traefik creates by itself, and gives routers without
     /// a `service` the container's only one.
     fn add_implied(&self, objects: &mut Vec<TraefikObject>, origin: &ObjectOrigin) {
-        let has = |objects: &[TraefikObject], kind| objects.iter().any(|own| own.kind == kind);
+        let has =
+            |objects: &[TraefikObject], kind| objects.iter().any(|object| object.kind == kind);
         let http = TraefikProtocol::Http;
         let has_http = [ObjectKind::Router, ObjectKind::Service, ObjectKind::Middleware]
             .into_iter()
@@ -225,10 +226,10 @@ impl<'a> LabelledContainer<'a> {
                 objects.push(TraefikObject::new(service, &self.traefik_name, origin));
             }
 
-            let mut services = objects.iter().filter(|own| own.kind == service);
+            let mut services = objects.iter().filter(|object| object.kind == service);
             let (Some(only), None) = (services.next(), services.next()) else { continue };
             let only = only.name.clone();
-            for own in objects.iter_mut().filter(|own| own.kind == router) {
+            for own in objects.iter_mut().filter(|object| object.kind == router) {
                 own.options.entry("service".to_owned()).or_insert_with(|| only.clone());
             }
         }

@@ -44,7 +44,8 @@ impl<'a> LabelSet<'a> {
         }
 
         // Only Swarm's labels can be `@swarm`, but Traefik 2 calls them `@docker` too.
-        let has_swarm_labels = containers.values().any(|own| !own.draft.deploy.labels.is_empty());
+        let has_swarm_labels =
+            containers.values().any(|container| !container.draft.deploy.labels.is_empty());
         let suffix = settings.provider_suffix.or((!has_swarm_labels).then_some("docker"));
         let mut objects = ObjectTable::new(suffix);
         objects.extend(proxy.objects.clone());

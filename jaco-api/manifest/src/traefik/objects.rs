@@ -235,7 +235,7 @@ impl ObjectTable {
         let named = match suffix {
             "" => Some(from),
             "file" => Some(ObjectProvider::File),
-            "docker" | "swarm" if self.label_provider.is_none_or(|own| own == suffix) => {
+            "docker" | "swarm" if self.label_provider.is_none_or(|provider| provider == suffix) => {
                 Some(ObjectProvider::Labels)
             }
             _ => None,

@@ -40,7 +40,8 @@ pub(super) fn parse_file(text: &str) -> Result<Vec<WrittenOption>, Refusal> {
     let mut report = ProblemList::new("", text);
     let Some(root) = yaml::read_file(0, text, yaml::Tags::Merging, &mut report) else {
         let problems = report.finish();
-        let first = problems.first().map(|own| format!("line {}: {}", own.line, own.message));
+        let first =
+            problems.first().map(|problem| format!("line {}: {}", problem.line, problem.message));
         return Err(format!("it is not valid YAML ({})", first.unwrap_or_default()));
     };
     flatten(&root)

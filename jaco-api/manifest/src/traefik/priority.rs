@@ -128,7 +128,8 @@ impl<'c, 'a> HostIndex<'c, 'a> {
         let Some(name) = host else { return Vec::new() };
         let wildcard = name.split_once('.').map(|(_, parent)| format!("*.{parent}"));
         let wildcard = wildcard.filter(|wildcard| wildcard != name);
-        let known = self.0.keys().find(|own| own.is_some() && **own == wildcard.as_deref());
+        let known =
+            self.0.keys().find(|domain| domain.is_some() && **domain == wildcard.as_deref());
         known.copied().into_iter().chain([None]).collect()
     }
 
@@ -178,13 +179,14 @@ impl<'c, 'a> RouteChoice<'c, 'a> {
     fn review_hostless(&mut self, hostless: &[&'c Candidate<'a>]) {
         for candidate in hostless {
             let Some(entry) = candidate.entry() else { continue };
-            let own = || self.routes.iter().filter(|own| own.candidate.has_router_of(candidate));
+            let own =
+                || self.routes.iter().filter(|route| route.candidate.has_router_of(candidate));
             let is_everywhere = own().any(|route| route.host.is_none());
             let is_reached = |route: &ChosenRoute<'_, '_>| {
                 route
                     .candidate
                     .entry()
-                    .is_some_and(|own| own.keys["service"] == entry.keys["service"])
+                    .is_some_and(|earlier| earlier.keys["service"] == entry.keys["service"])
             };
             let is_dispensable = !entry.restricts_access() && self.routes.iter().any(is_reached);
 
@@ -228,19 +230,22 @@ struct HostContest<'c, 'a> {
 impl<'c, 'a> HostContest<'c, 'a> {
     fn new(host: Option<&'c str>, candidates: Vec<&'c Candidate<'a>>) -> Self {
         // A router for more hosts does not turn a plain site into one with HTTPS.
-        let mut own = candidates.iter().filter(|own| own.matcher.host.as_deref() == host);
-        let wants_tls =
-            own.any(|own| own.scheme != Scheme::Http || matches!(own.outcome, Outcome::Upgrade));
+        let mut own =
+            candidates.iter().filter(|candidate| candidate.matcher.host.as_deref() == host);
+        let wants_tls = own.any(|candidate| {
+            candidate.scheme != Scheme::Http || matches!(candidate.outcome, Outcome::Upgrade)
+        });
         Self { host, candidates, has_tls: host.is_some() && wants_tls, decisions: Vec::new() }
     }
 
     fn decide(mut self, choice: &mut RouteChoice<'c, 'a>) {
-        let paths: BTreeSet<_> = self.candidates.iter().map(|own| &own.matcher.path).collect();
+        let paths: BTreeSet<_> =
+            self.candidates.iter().map(|candidate| &candidate.matcher.path).collect();
         for path in paths {
             let rivals = self.list_rivals(path);
-            let strictest = rivals.iter().copied().min_by_key(|own| {
-                let guards = own.entry().map(RouteEntry::count_guards);
-                Reverse((guards, own.scheme, &own.matcher.path))
+            let strictest = rivals.iter().copied().min_by_key(|rival| {
+                let guards = rival.entry().map(RouteEntry::count_guards);
+                Reverse((guards, rival.scheme, &rival.matcher.path))
             });
             let Some(winner) = strictest else { continue };
 
@@ -251,7 +256,7 @@ impl<'c, 'a> HostContest<'c, 'a> {
         }
 
         // A router gets one error, and that for HTTPS has the better reason.
-        self.candidates.sort_by_key(|own| Reverse(own.scheme));
+        self.candidates.sort_by_key(|candidate| Reverse(candidate.scheme));
         for candidate in &self.candidates {
             self.review_loser(candidate, choice);
         }
@@ -259,12 +264,13 @@ impl<'c, 'a> HostContest<'c, 'a> {
 
     /// Lists the candidates to which Traefik may give the requests for a path.
     fn list_rivals(&self, path: &PathMatch) -> Vec<&'c Candidate<'a>> {
-        let covering = self.candidates.iter().copied().filter(|own| own.matcher.path.covers(path));
+        let covering =
+            self.candidates.iter().copied().filter(|candidate| candidate.matcher.path.covers(path));
         let covering: Vec<_> = covering.collect();
         let list_first = |has_scheme: fn(Scheme) -> bool| -> Vec<_> {
-            let able = || covering.iter().copied().filter(|own| has_scheme(own.scheme));
-            let highest = able().map(|own| own.priority).max();
-            able().filter(|own| Some(own.priority) == highest).collect()
+            let able = || covering.iter().copied().filter(|candidate| has_scheme(candidate.scheme));
+            let highest = able().map(|candidate| candidate.priority).max();
+            able().filter(|candidate| Some(candidate.priority) == highest).collect()
         };
 
         // What only a plain router serves is served over HTTPS too, if the domain has that.
@@ -276,12 +282,12 @@ impl<'c, 'a> HostContest<'c, 'a> {
 
         // If the doubtful ones have no TLS, others get the requests.
         let certain = list_first(|scheme| scheme == Scheme::Https);
-        if certain.is_empty() && rivals.iter().any(|own| own.scheme == Scheme::HttpOnPort443) {
-            rivals.extend(plain.into_iter().filter(|own| own.entry().is_some()));
+        if certain.is_empty() && rivals.iter().any(|rival| rival.scheme == Scheme::HttpOnPort443) {
+            rivals.extend(plain.into_iter().filter(|candidate| candidate.entry().is_some()));
         }
         if !certain.is_empty() {
             // A redirect of plain HTTP takes no request from a router with TLS.
-            rivals.retain(|own| !matches!(own.outcome, Outcome::Upgrade));
+            rivals.retain(|rival| !matches!(rival.outcome, Outcome::Upgrade));
         }
         rivals.extend(certain);
         rivals
@@ -330,14 +336,17 @@ impl<'c, 'a> HostContest<'c, 'a> {
 
     /// Returns whether a router may have had TLS, which a route for every domain cannot have.
     fn would_lose_tls(&self, candidate: &Candidate<'a>) -> bool {
-        let mut same_router = self.candidates.iter().filter(|own| own.has_router_of(candidate));
-        self.host.is_none() && same_router.any(|own| own.scheme >= Scheme::MaybeHttps)
+        let mut same_router =
+            self.candidates.iter().filter(|sibling| sibling.has_router_of(candidate));
+        self.host.is_none() && same_router.any(|sibling| sibling.scheme >= Scheme::MaybeHttps)
     }
 
     /// Reports a candidate whose requests go to another router, if its author would be surprised.
     fn review_loser(&self, loser: &Candidate<'a>, choice: &mut RouteChoice<'c, 'a>) {
         let path = &loser.matcher.path;
-        let Ok(found) = self.decisions.binary_search_by_key(&path, |own| own.path) else { return };
+        let Ok(found) = self.decisions.binary_search_by_key(&path, |decision| decision.path) else {
+            return;
+        };
         let PathDecision { winner, entry: chosen, .. } = self.decisions[found];
         let Some(own) = loser.entry() else { return };
         if !self.has_tls && loser.scheme != Scheme::Http {

@@ -108,7 +108,9 @@ impl<'a> Translator<'a> {
         // Traefik makes up such a router for a container that has none. Its host is a name such as
         // `web-shop`, unless `defaultRule` gives it a domain.
         let is_implied = router.options.keys().all(|key| key == "service")
-            && self.find_container(router).is_some_and(|own| own.traefik_name == router.name);
+            && self
+                .find_container(router)
+                .is_some_and(|container| container.traefik_name == router.name);
         let has_domain = self.proxy.settings.default_rule.is_some();
         is_implied && (!has_domain || self.belongs_to_proxy(router))
     }
@@ -135,7 +137,12 @@ impl<'a> Translator<'a> {
         if let Some(key) = router.options.keys().find(|key| !is_known(key)) {
             return Err(format!("its option `{}` is not supported", cut(key)));
         }
-        if self.objects.list_namesakes(router).iter().any(|own| own.options != router.options) {
+        if self
+            .objects
+            .list_namesakes(router)
+            .iter()
+            .any(|namesake| namesake.options != router.options)
+        {
             return Err("another service has a different router of this name".to_owned());
         }
 
@@ -213,7 +220,7 @@ impl<'a> Translator<'a> {
         router: &'a TraefikObject,
     ) -> Result<Vec<Candidate<'a>>, Refusal> {
         let entry_points = self.proxy.settings.choose_entry_points(router.option("entrypoints"))?;
-        let secure = entry_points.iter().find(|own| own.port == Some(WebPort::Https));
+        let secure = entry_points.iter().find(|point| point.port == Some(WebPort::Https));
         secure.ok_or("it is not on the public port 443")?.check()?;
 
         let target = self.find_target(TraefikProtocol::Tcp, router)?;
@@ -246,7 +253,7 @@ impl<'a> Translator<'a> {
     /// Lists the redirections of the entry points, which compete with the routers.
     pub(super) fn list_redirections(&self) -> Vec<Candidate<'a>> {
         let entry_points = self.proxy.settings.entry_points.iter();
-        let plain = entry_points.filter(|own| own.port == Some(WebPort::Http));
+        let plain = entry_points.filter(|point| point.port == Some(WebPort::Http));
         let redirect = |priority| Candidate {
             router: None,
             matcher: RuleMatch::everything(),

@@ -157,7 +157,7 @@ fn read_matcher(call: &FunctionCall, argument: &str) -> Result<RuleMatch, Refusa
 
 fn matches_every_host(pattern: &str) -> bool {
     let group = pattern.strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
-    let pattern = group.and_then(|group| group.split_once(':')).map_or(pattern, |(_, own)| own);
+    let pattern = group.and_then(|group| group.split_once(':')).map_or(pattern, |(_, inner)| inner);
     EVERY_HOST.contains(&pattern.trim_start_matches('^').trim_end_matches('$'))
 }
 

@@ -84,7 +84,8 @@ fn is_toml(text: &str) -> bool {
 /// Returns the labels of a list or a mapping from a compose file, without their root.
 fn read_labels(node: &YamlNode) -> Vec<WrittenOption> {
     let listed = node.items().iter().filter_map(|item| item.as_text()?.split_once('='));
-    let mapped = node.entries().iter().map(|own| (&*own.key, own.value.as_text().unwrap_or("")));
+    let mapped =
+        node.entries().iter().map(|entry| (&*entry.key, entry.value.as_text().unwrap_or("")));
 
     let mut labels = Vec::new();
     for (key, value) in listed.chain(mapped) {

@@ -51,7 +51,7 @@ pub(super) fn translate_labels(
 
     let translator = Translator::new(&proxy, &labels.objects, &labels.containers);
     let routers: Vec<_> =
-        labels.list_routers().filter(|own| !translator.is_irrelevant(own)).collect();
+        labels.list_routers().filter(|router| !translator.is_irrelevant(router)).collect();
     let candidates = list_candidates(&translator, &routers, messages);
     let routes = choose_routes(&candidates, jaco, mark, messages);
     if messages.has_refused() {
@@ -59,7 +59,7 @@ pub(super) fn translate_labels(
     }
 
     let served: BTreeSet<_> =
-        routes.iter().filter_map(|own| Some(&*own.service.as_ref()?.0)).collect();
+        routes.iter().filter_map(|route| Some(&*route.service.as_ref()?.0)).collect();
     let has_default_route =
         proxy.settings.default_rule.is_some() && proxy.settings.is_exposed_by_default == Some(true);
     for (name, draft) in unrouted {
@@ -88,9 +88,10 @@ fn find_proxy_config(
     };
 
     // One in an inactive profile still tells how the labels were served.
-    let mut proxies: Vec<_> = compose.services.iter().filter(|(_, own)| is_traefik(own)).collect();
-    if proxies.iter().any(|(_, own)| own.profiles.is_empty()) {
-        proxies.retain(|(_, own)| own.profiles.is_empty());
+    let mut proxies: Vec<_> =
+        compose.services.iter().filter(|(_, service)| is_traefik(service)).collect();
+    if proxies.iter().any(|(_, service)| service.profiles.is_empty()) {
+        proxies.retain(|(_, service)| service.profiles.is_empty());
     }
 
     let mut config = match proxies[..] {

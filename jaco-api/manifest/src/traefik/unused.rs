@@ -23,7 +23,7 @@ pub(super) fn warn_unused(
     let labels = LabelSet::read(jaco, compose, &proxy);
     let translator = Translator::new(&proxy, &labels.objects, &labels.containers);
     let routers: Vec<_> =
-        labels.list_routers().filter(|own| !translator.is_irrelevant(own)).collect();
+        labels.list_routers().filter(|router| !translator.is_irrelevant(router)).collect();
 
     let first = routers.first().and_then(|router| translator.translate(router).ok());
     let example = first.iter().flatten().find_map(describe_example);

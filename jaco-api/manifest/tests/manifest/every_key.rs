@@ -49,10 +49,11 @@ fn list_values() -> Vec<SampleValue> {
     while let Some(SampleValue { pointer, value }) = found.get(next) {
         let items = value.as_array().into_iter().flatten().enumerate();
         let items = items.map(|(index, item)| (index.to_string(), item));
-        let entries = value.as_object().into_iter().flatten().map(|(key, own)| (key.clone(), own));
-        let below = items.chain(entries).map(|(key, own)| SampleValue {
+        let entries =
+            value.as_object().into_iter().flatten().map(|(key, child)| (key.clone(), child));
+        let below = items.chain(entries).map(|(key, child)| SampleValue {
             pointer: format!("{pointer}/{key}"),
-            value: own.clone(),
+            value: child.clone(),
         });
         let below = Vec::from_iter(below);
         found.extend(below);
@@ -121,8 +122,8 @@ fn expected() -> DeploymentDefinition {
 
 #[test]
 fn the_sample_has_every_key() {
-    let to_path = |own: SampleValue| {
-        let mut keys: Vec<&str> = own.pointer.split('/').skip(1).collect();
+    let to_path = |sample: SampleValue| {
+        let mut keys: Vec<&str> = sample.pointer.split('/').skip(1).collect();
         keys.retain(|key| key.parse::<usize>().is_err());
         if let ["volumes", name, ..] = &mut keys[..] {
             *name = "*";

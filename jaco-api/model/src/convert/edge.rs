@@ -10,16 +10,16 @@ impl From<EdgeStatus> for pb::EdgeStatus {
     fn from(status: EdgeStatus) -> Self {
         let excluded = status.excluded_nodes.iter();
         Self {
-            floating_address: status.floating_address.map(|own| pb::FloatingAddressStatus {
-                address: own.address.to_string(),
-                holder: own.holder.map(|name| name.to_string()),
-                problem: own.problem,
+            floating_address: status.floating_address.map(|floating| pb::FloatingAddressStatus {
+                address: floating.address.to_string(),
+                holder: floating.holder.map(|name| name.to_string()),
+                problem: floating.problem,
             }),
-            dns_records: status.dns_records.map(|own| pb::DnsRecordsStatus {
-                name: own.name,
-                addresses: own.addresses.iter().map(ToString::to_string).collect(),
-                nodes: own.nodes.iter().map(ToString::to_string).collect(),
-                problem: own.problem,
+            dns_records: status.dns_records.map(|records| pb::DnsRecordsStatus {
+                name: records.name,
+                addresses: records.addresses.iter().map(ToString::to_string).collect(),
+                nodes: records.nodes.iter().map(ToString::to_string).collect(),
+                problem: records.problem,
             }),
             excluded_nodes: excluded
                 .map(|(node, why)| (node.to_string(), why.to_string()))

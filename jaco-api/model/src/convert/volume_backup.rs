@@ -86,10 +86,11 @@ impl From<VolumeBackupStatus> for pb::VolumeBackupStatus {
             repository: v.repository,
             dump: v.is_dump,
             on_network: v.is_on_network,
-            successor: v.successor.map(|own| (*own).into()),
-            coverage: v
-                .coverage
-                .map(|own| pb::BackupCoverage { lineage: own.lineage, taken_at: own.taken_at.0 }),
+            successor: v.successor.map(|successor| (*successor).into()),
+            coverage: v.coverage.map(|coverage| pb::BackupCoverage {
+                lineage: coverage.lineage,
+                taken_at: coverage.taken_at.0,
+            }),
         }
     }
 }
@@ -112,9 +113,9 @@ impl TryFrom<pb::VolumeBackupStatus> for VolumeBackupStatus {
             is_dump: m.dump,
             is_on_network: m.on_network,
             successor: m.successor.map(TryInto::try_into).transpose()?.map(Box::new),
-            coverage: m.coverage.map(|own| BackupCoverage {
-                lineage: own.lineage,
-                taken_at: Timestamp(own.taken_at),
+            coverage: m.coverage.map(|coverage| BackupCoverage {
+                lineage: coverage.lineage,
+                taken_at: Timestamp(coverage.taken_at),
             }),
         })
     }

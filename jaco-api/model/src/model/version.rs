@@ -32,7 +32,7 @@ impl NodeVersion {
     #[must_use]
     pub fn held_at(self, held: &str) -> Option<Self> {
         let limit = release_numbers(held)?;
-        if release_numbers(&self.version).is_some_and(|own| own < limit) {
+        if release_numbers(&self.version).is_some_and(|release| release < limit) {
             return Some(self);
         }
         let release = held.split('+').next().unwrap_or(held);

@@ -71,7 +71,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
         volumes: volumes?,
         usage: usage?,
         revisions: revisions?,
-        deploy: deploys.into_iter().find(|own| own.deployment == name),
+        deploy: deploys.into_iter().find(|deploy| deploy.deployment == name),
     };
     let mut problems = Vec::from_iter(visit.list_problems());
     problems.retain(|problem| problem.deployments.contains(&name));
@@ -149,7 +149,7 @@ impl DeploymentView<'_> {
                     div { dt { "URL" } dd { (render_urls(row)) } }
                     div { dt { "Version" } dd { (render_version(row, deploy)) } }
                     div { dt { "Deployed" } dd { (render_author(visit, row, deploy)) } }
-                    @if let Some(at) = deploy.and_then(|own| own.expires_at) {
+                    @if let Some(at) = deploy.and_then(|deploy| deploy.expires_at) {
                         div { dt { "Expires" } dd { (time(visit.now, at)) } }
                     } @else {
                         div {
@@ -174,7 +174,7 @@ impl DeploymentView<'_> {
         } else if !self.row.routes.is_empty() {
             actions.push(Action::BeginMaintenance);
         }
-        if self.deploy.as_ref().is_some_and(|own| own.preview_of.is_some()) {
+        if self.deploy.as_ref().is_some_and(|deploy| deploy.preview_of.is_some()) {
             actions.extend([Action::ExtendPreview, Action::DeletePreview]);
         }
         actions

@@ -135,7 +135,7 @@ fn read_moment(visit: &Visit) -> Result<Option<Timestamp>, Error> {
     }
     let text = visit.fields.text("at");
     let instant = text.parse().or_else(|_| visit.zone.to_timestamp(text.parse::<DateTime>()?));
-    match instant.ok().and_then(|own| own.as_millisecond().try_into().ok()) {
+    match instant.ok().and_then(|time| time.as_millisecond().try_into().ok()) {
         Some(milliseconds) => Ok(Some(Timestamp(milliseconds))),
         None => {
             Err(refuse(ErrorCode::ValidationFailed, "the time must look like 2027-01-31 14:30"))

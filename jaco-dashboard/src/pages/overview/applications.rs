@@ -34,8 +34,8 @@ impl Overview<'_> {
         let services = || row.services.iter().filter(|service| service.cron.is_none());
         let running: u32 = services().map(|service| service.running).sum();
         let desired: u32 = services().map(|service| service.desired).sum();
-        let deploy = self.deploys.iter().find(|own| own.deployment == row.name);
-        let is_preview = deploy.is_some_and(|own| own.preview_of.is_some());
+        let deploy = self.deploys.iter().find(|deploy| deploy.deployment == row.name);
+        let is_preview = deploy.is_some_and(|deploy| deploy.preview_of.is_some());
 
         [
             html! {
@@ -56,8 +56,10 @@ impl Overview<'_> {
 }
 
 pub(in crate::pages) fn render_urls(row: &DeploymentStatus) -> Markup {
-    let main =
-        row.routes.iter().min_by_key(|own| (own.options.redirect_to.is_some(), own.path.len()));
+    let main = row
+        .routes
+        .iter()
+        .min_by_key(|route| (route.options.redirect_to.is_some(), route.path.len()));
     html! {
         @if let Some(route) = main { (route_link(route)) } @else { "–" }
         @if row.routes.len() > 1 { small { "and " (row.routes.len() - 1) " more" } }
@@ -69,11 +71,14 @@ pub(in crate::pages) fn render_version(
     row: &DeploymentStatus,
     deploy: Option<&LastDeploy>,
 ) -> Markup {
-    let routed =
-        row.services.iter().find(|own| row.routes.iter().any(|route| route.service == own.name));
-    let image =
-        routed.or(row.services.first()).and_then(|own| strip_digest(&own.image).rsplit('/').next());
-    let commit = deploy.and_then(|own| own.commit.as_deref());
+    let routed = row
+        .services
+        .iter()
+        .find(|service| row.routes.iter().any(|route| route.service == service.name));
+    let image = routed
+        .or(row.services.first())
+        .and_then(|service| strip_digest(&service.image).rsplit('/').next());
+    let commit = deploy.and_then(|deploy| deploy.commit.as_deref());
 
     html! { (commit.or(image).unwrap_or_default()) small { "revision " (row.revision) } }
 }
@@ -84,7 +89,7 @@ pub(in crate::pages) fn render_author(
     deploy: Option<&LastDeploy>,
 ) -> Markup {
     html! {
-        (time(visit.now, deploy.map_or(row.updated_at, |own| own.at)))
+        (time(visit.now, deploy.map_or(row.updated_at, |deploy| deploy.at)))
         @if let Some(deploy) = deploy { small { "by " (deploy.author) } }
     }
 }
@@ -95,11 +100,13 @@ pub(in crate::pages) fn render_loss(
     exposure: &Exposure,
     name: &DeploymentName,
 ) -> Markup {
-    let volumes = || exposure.volumes.iter().filter(|own| own.volume.deployment == *name);
-    let count = |loss| volumes().filter(|own| own.if_node_lost == loss).count();
+    let volumes = || exposure.volumes.iter().filter(|exposed| exposed.volume.deployment == *name);
+    let count = |loss| volumes().filter(|exposed| exposed.if_node_lost == loss).count();
     let unprotected = count(ExpectedLoss::Everything);
-    let oldest =
-        volumes().filter_map(|own| own.if_node_lost.recovery_point()).map(|own| own.taken_at).min();
+    let oldest = volumes()
+        .filter_map(|exposed| exposed.if_node_lost.recovery_point())
+        .map(|point| point.taken_at)
+        .min();
 
     html! {
         @if unprotected > 0 {

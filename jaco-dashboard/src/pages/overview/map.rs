@@ -38,7 +38,7 @@ impl Overview<'_> {
             by_node.entry(&replica.node).or_default().push(replica);
         }
         let is_dense = self.nodes.len() > MAX_LABELLED_HOSTS
-            || by_node.values().any(|own| own.len() > MAX_LABELLED_REPLICAS);
+            || by_node.values().any(|replicas| replicas.len() > MAX_LABELLED_REPLICAS);
 
         html! {
             div.heading {
@@ -70,8 +70,11 @@ impl Overview<'_> {
         is_dense: bool,
     ) -> Markup {
         let name = &row.node.name;
-        let floating =
-            self.edge.floating_address.as_ref().filter(|own| own.holder.as_ref() == Some(name));
+        let floating = self
+            .edge
+            .floating_address
+            .as_ref()
+            .filter(|floating| floating.holder.as_ref() == Some(name));
         let surplus = replicas.len().saturating_sub(MAX_SQUARES_PER_HOST);
         if surplus > 0 {
             replicas.sort_by_key(|replica| replica.state == ReplicaState::Running);
@@ -127,7 +130,7 @@ impl Overview<'_> {
         let is_standing =
             |copy: &&VolumeCopy| copy.role == CopyRole::Standing && copy.node == *node;
         html! {
-            @for volume in self.volumes.iter().filter(|own| own.state != VolumeState::Spare) {
+            @for volume in self.volumes.iter().filter(|volume| volume.state != VolumeState::Spare) {
                 @if volume.summary.node == *node { (self.render_volume(volume, None, is_dense)) }
                 @for copy in volume.copies.iter().filter(is_standing) {
                     (self.render_volume(volume, Some(copy), is_dense))

@@ -50,7 +50,7 @@ impl Overview<'_> {
 
         let mut sites = Vec::from_iter(by_domain.into_values().map(SiteTile));
         for site in &mut sites {
-            site.0.sort_by_key(|own| own.state);
+            site.0.sort_by_key(|route| route.state);
         }
         sites.sort_by_key(|site| site.0[0].state);
         sites
@@ -102,7 +102,7 @@ impl Overview<'_> {
                         (Measure::Requests, "requests"),
                     ] {
                         @let value = measure.read(&recent).filter(|_| is_known);
-                        @let value = value.map(|own| measure.format(own));
+                        @let value = value.map(|number| measure.format(number));
                         p { b { (value.as_deref().unwrap_or("–")) } small { (label) } }
                     }
                 }
@@ -136,7 +136,7 @@ impl SiteTile<'_> {
 
     fn add_up(&self, history: &UsageHistory) -> UsageSeries {
         let mut names = Vec::from_iter(
-            self.0.iter().map(|own| format!("{}/{}", own.deployment.name, own.route.domain)),
+            self.0.iter().map(|shown| format!("{}/{}", shown.deployment.name, shown.route.domain)),
         );
         names.sort();
         names.dedup();
@@ -150,10 +150,14 @@ impl SiteTile<'_> {
 
     fn list_incidents<'a>(&self, visit: &'a Visit) -> Vec<&'a ClusterProblem> {
         let subjects = Vec::from_iter(
-            self.0.iter().map(|own| ProblemSubject::from_route(&own.route.domain, &own.route.path)),
+            self.0
+                .iter()
+                .map(|shown| ProblemSubject::from_route(&shown.route.domain, &shown.route.path)),
         );
         let critical = visit.list_incidents().filter(|problem| problem.is_critical);
-        critical.filter(|problem| subjects.iter().any(|own| problem.concerns(own))).collect()
+        critical
+            .filter(|problem| subjects.iter().any(|subject| problem.concerns(subject)))
+            .collect()
     }
 }
 

@@ -184,9 +184,10 @@ impl<'a> RequestedManifest<'a> {
 
     /// Returns whether it declares a volume that its deployment does not have yet.
     pub(crate) fn creates_volumes(&self, state: &State) -> bool {
-        let own = state.volume_records().filter(|own| own.volume.deployment == *self.deployment());
+        let own =
+            state.volume_records().filter(|record| record.volume.deployment == *self.deployment());
         let keys: BTreeSet<_> = own.map(|record| state.volume_key(record)).collect();
-        let mut declared = self.storage.volumes.iter().filter(|(_, own)| !own.spec.external);
+        let mut declared = self.storage.volumes.iter().filter(|(_, bound)| !bound.spec.external);
         declared.any(|(key, _)| !keys.contains(key.as_str()))
     }
 
@@ -217,7 +218,7 @@ impl<'a> RequestedManifest<'a> {
         let StorageRequest { inactive_services, inactive_contents, .. } = &self.storage;
         // A caller must not gain access to another team's file by naming its digest.
         let may_read =
-            |content: &&Digest| facts.sent_files.as_ref().is_none_or(|own| own.contains(content));
+            |content: &&Digest| facts.sent_files.as_ref().is_none_or(|sent| sent.contains(content));
         (!inactive_services.is_empty()).then(|| InactiveServices {
             services: inactive_services.keys().cloned().collect(),
             manifest: keyring.seal(seal::MANIFEST, &request.encode_to_vec()),

@@ -152,7 +152,8 @@ impl DrillCopy {
         for (name, (schedule, container)) in services.iter() {
             let label = schedule.labels.get(Drill::LABEL).or(container.labels.get(Drill::LABEL));
             let is_off = |value: &String| matches!(&*value.to_lowercase(), "false" | "no" | "off");
-            let has_own_network = container.network_mode.as_deref().is_none_or(|own| own == "none");
+            let has_own_network =
+                container.network_mode.as_deref().is_none_or(|mode| mode == "none");
             if label.is_some_and(is_off) || !has_own_network {
                 unfit.insert(name.clone());
             }
@@ -164,7 +165,7 @@ impl DrillCopy {
             schedule.cron.is_none() && is_wanted
         });
         let mut kept: BTreeSet<_> =
-            services.keys().filter(|own| !unfit.contains(*own)).cloned().collect();
+            services.keys().filter(|service| !unfit.contains(*service)).cloned().collect();
         for (name, (schedule, _)) in services.iter() {
             if schedule.beside.as_ref().is_some_and(|main| !kept.contains(main)) {
                 kept.remove(name);
@@ -265,7 +266,8 @@ impl DrillCopy {
                     return Some(show(name, Some(part), true));
                 }
 
-                let has_sockets = SOCKET_PATHS.iter().any(|own| Path::new(path).starts_with(own));
+                let has_sockets =
+                    SOCKET_PATHS.iter().any(|socket| Path::new(path).starts_with(socket));
                 (!mount.read_only || has_sockets).then(|| Mount::volume("", "").source)
             }
             _ => None,

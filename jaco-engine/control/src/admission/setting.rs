@@ -82,8 +82,10 @@ pub fn set(
 /// Checks what the state machine leaves out. A mistyped exception would leave its service unprotected.
 fn check_update_settings(state: &State, key: &str, next: &UpdateSettings) -> Result<(), ApiError> {
     let refuse = |message: String| ApiError::new(ErrorCode::ValidationFailed, message);
-    for name in
-        next.exceptions.iter().filter(|own| !state.update_settings().exceptions.contains(own))
+    for name in next
+        .exceptions
+        .iter()
+        .filter(|exception| !state.update_settings().exceptions.contains(exception))
     {
         let is_named = |(deployment, service, _): ServiceInForce<'_>| {
             name == deployment.as_str() || *name == format!("{deployment}/{service}")

@@ -14,7 +14,7 @@ pub(super) fn find_duplicate_names(
 ) -> Vec<Diagnostic> {
     let mut found = Vec::new();
     let shared =
-        document.networks.iter().filter_map(|(own, spec)| Some((own, spec.shared_name()?)));
+        document.networks.iter().filter_map(|(key, spec)| Some((key, spec.shared_name()?)));
     for (own, shared) in shared {
         for other in state.deployments().filter(|other| other.name != document.deployment) {
             let Some(revision) = state.active_revision(&other.name) else { continue };

@@ -87,7 +87,9 @@ impl BuildLogs {
 
         // Each preview leaves a file behind.
         let mut files = fs::read_dir(&self.directory)?.collect::<io::Result<Vec<_>>>()?;
-        files.sort_by_cached_key(|file| file.metadata().and_then(|own| own.modified()).ok());
+        files.sort_by_cached_key(|file| {
+            file.metadata().and_then(|metadata| metadata.modified()).ok()
+        });
         for file in files.iter().rev().skip(MAX_FILES) {
             fs::remove_file(file.path())?;
         }

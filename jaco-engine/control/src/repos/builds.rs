@@ -129,7 +129,7 @@ impl NodeRepos {
     ) -> Result<BTreeMap<String, String>, ApiError> {
         let client = self.connect(principal);
         let credentials = self.list_credentials()?;
-        let is_requested = |service: &str| services.iter().any(|own| own == service);
+        let is_requested = |service: &str| services.iter().any(|requested| requested == service);
 
         let mut built = BTreeMap::new();
         let mut images = BTreeMap::new();
@@ -179,12 +179,12 @@ impl NodeRepos {
     fn choose_foreign_platform(&self, build: &ImageBuild) -> Result<Option<String>, ApiError> {
         let state = self.membership.state.newest();
         let mut platforms: BTreeSet<_> =
-            state.servers().map(|own| own.facts.platform.clone()).collect();
+            state.servers().map(|server| server.facts.platform.clone()).collect();
         platforms.remove("");
 
         let own = state.node(self.membership.id);
         let is_foreign =
-            |platform: &&str| own.is_none_or(|own| !runs_on(platform, &own.facts.platform));
+            |platform: &&str| own.is_none_or(|node| !runs_on(platform, &node.facts.platform));
         Ok(choose_platform(build, &platforms).map_err(fail)?.filter(is_foreign).map(str::to_owned))
     }
 

@@ -88,7 +88,7 @@ impl StackAttempt<'_, '_> {
         warnings.sort_by_key(|warning| !warning.is_about_data());
         let shown = warnings.iter().take(MAX_WARNINGS);
         self.record.warnings =
-            shown.map(|own| self.stack.redactor.redact(&own.to_string())).collect();
+            shown.map(|warning| self.stack.redactor.redact(&warning.to_string())).collect();
         self.record.approval = CommitApproval::default();
         Ok(())
     }

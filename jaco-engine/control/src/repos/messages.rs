@@ -85,7 +85,8 @@ pub(super) fn describe_error(error: &Error) -> String {
 }
 
 fn describe_problems(problems: &[Diagnostic]) -> String {
-    let errors = Vec::from_iter(problems.iter().filter(|own| own.severity == Severity::Error));
+    let errors =
+        Vec::from_iter(problems.iter().filter(|problem| problem.severity == Severity::Error));
     let listed = errors.iter().take(MAX_LISTED_ERRORS).map(|problem| match problem.line {
         0 if !problem.file.is_empty() => format!("{}: {problem}", problem.file),
         _ => problem.to_string(),

@@ -281,7 +281,7 @@ impl<'a> SyncPass<'a> {
         for (path, record) in due {
             let is_valid =
                 !matches!(record.progress, StackProgress::Refused(RefusalKind::Invalid, _));
-            if is_valid && let Some(stack) = stacks.remove(path).and_then(|own| own.manifest) {
+            if is_valid && let Some(stack) = stacks.remove(path).and_then(|stack| stack.manifest) {
                 self.deploy(branch.key(path), record.clone(), stack).boxed().await?;
             }
         }

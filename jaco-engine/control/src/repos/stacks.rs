@@ -230,8 +230,9 @@ impl StackReader {
                 ));
             }
 
-            let recipe =
-                BuildRecipe::read(files, directory, document, name, |own| manifest.variable(own));
+            let recipe = BuildRecipe::read(files, directory, document, name, |variable| {
+                manifest.variable(variable)
+            });
             let recipe = recipe.map_err(|problem| format!("cannot build {name}: {problem}"))?;
             recipes.insert(name.clone(), recipe);
         }

@@ -114,7 +114,7 @@ async fn start(
     let name = &parse("deployment", &request.deployment)?;
     let allowed = AllowedHazards::parse(&request.allow)?;
     let selection = UpdateSelection {
-        service: request.service.as_ref().map(|own| parse("service", own)).transpose()?,
+        service: request.service.as_ref().map(|service| parse("service", service)).transpose()?,
         is_forced: request.force,
         skips_unversioned: request.skip_unversioned,
         scheduled_at: None,

@@ -124,7 +124,9 @@ impl<'a> ImageCheck<'a> {
         if digest == finding.current.digest {
             return Ok(TagResponse::Found(finding.current.clone()));
         }
-        if let Some(known) = finding.candidate.as_ref().filter(|own| own.build.digest == digest) {
+        if let Some(known) =
+            finding.candidate.as_ref().filter(|candidate| candidate.build.digest == digest)
+        {
             return Ok(TagResponse::Found(known.build.clone()));
         }
 

@@ -80,7 +80,7 @@ impl UpdateLoop<'_> {
     }
 
     fn note_result(&mut self, name: &DeploymentName, error: Option<ApiError>) {
-        if let Some(error) = error.filter(|own| own.code != ErrorCode::DeploymentNotFound) {
+        if let Some(error) = error.filter(|error| error.code != ErrorCode::DeploymentNotFound) {
             tracing::warn!(deployment = %name, %error, "cannot check or update the images");
             self.retries.insert(name.clone(), Instant::now() + RETRY_DELAY);
         }

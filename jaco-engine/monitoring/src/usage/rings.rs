@@ -153,7 +153,7 @@ impl UsageRings {
 
             let sums = series.add_up(request);
             let points: Vec<_> =
-                sums.iter().zip(&node_sums).map(|(own, node)| own.average_over(node)).collect();
+                sums.iter().zip(&node_sums).map(|(sum, node)| sum.average_over(node)).collect();
             if points.iter().all(Option::is_none) {
                 continue;
             }

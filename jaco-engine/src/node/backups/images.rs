@@ -206,7 +206,7 @@ impl BackupTargets {
     ) -> Result<String, ApiError> {
         let reference = image.to_reference();
         let own = self.runtime.stored_image(&reference).await.map_err(fail)?;
-        if own.is_none_or(|own| BackedUpImage::new(&image.name, &own) != image) {
+        if own.is_none_or(|local| BackedUpImage::new(&image.name, &local) != image) {
             let wanted = (image.name.as_str(), Some(image.platform.as_str()));
             fetch_image(&self.api, &self.membership, wanted, None).await?;
         }

@@ -139,7 +139,10 @@ impl jaco_runtime::Delegate for RememberingEngine {
             if listed.is_empty() {
                 known.remove(replica);
             } else {
-                known.insert(replica.clone(), listed.iter().map(|own| own.id.clone()).collect());
+                known.insert(
+                    replica.clone(),
+                    listed.iter().map(|container| container.id.clone()).collect(),
+                );
             }
         }
         Ok(listed)

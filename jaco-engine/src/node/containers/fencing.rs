@@ -66,7 +66,7 @@ impl Fencing {
         // It is certain again what the node owns once it has a lease and has applied all that was
         // committed then.
         let is_unsure = self.was_cut_off || (self.is_fenced() && state.index() < lease.commit);
-        let is_down = state.node(node).is_none_or(|own| own.condition == NodeCondition::Down);
+        let is_down = state.node(node).is_none_or(|row| row.condition == NodeCondition::Down);
         let fenced = now >= fence_at || is_down || is_unsure;
 
         if fenced != self.is_fenced() {

@@ -51,7 +51,7 @@ impl WriterPermission {
 
         for id in state.list_fence_delays(node).keys() {
             let assigned = assignment.replicas.get_mut(id);
-            if let Some(assigned) = assigned.filter(|own| own.intent == Intent::Run) {
+            if let Some(assigned) = assigned.filter(|replica| replica.intent == Intent::Run) {
                 assigned.waiting_on.push("a quorum, because it fails over".to_owned());
             }
         }
@@ -173,7 +173,7 @@ impl WriterFence {
         if lease != self.lease.0 {
             self.lease = (lease, now.saturating_sub(lease.granted.elapsed()));
         }
-        let is_down = state.node(node).is_none_or(|own| own.condition == NodeCondition::Down);
+        let is_down = state.node(node).is_none_or(|row| row.condition == NodeCondition::Down);
         self.confirmation.update((lease.commit, self.lease.1), state.index(), is_down);
 
         self.delays = state.list_fence_delays(node);

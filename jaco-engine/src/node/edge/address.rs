@@ -62,7 +62,7 @@ impl AddressKeeper {
                 }
             }
 
-            self.report.update(|own| own.floating = report);
+            self.report.update(|reported| reported.floating = report);
             while find_address(&view) == address {
                 view.changed().await;
             }
@@ -138,7 +138,7 @@ impl<'a> KeptAddress<'a> {
             tracing::warn!(%address, reason, "this node cannot take the floating address");
         }
         self.report.obstacle = obstacle;
-        self.keeper.report.update(|own| own.floating = Some(self.report.clone()));
+        self.keeper.report.update(|reported| reported.floating = Some(self.report.clone()));
     }
 
     async fn take_step(&mut self, view: &mut EdgeView, state: &State) -> Result<(), FloatingError> {
@@ -153,7 +153,9 @@ impl<'a> KeptAddress<'a> {
             can_probe: edge.hook.is_none(),
             is_departing: view.departure().is_some(),
             has_yielded: self.report.tenure == AddressTenure::Yielding,
-            assignment_age: self.epochs.observe(state.edge().assignment.map(|own| own.epoch)),
+            assignment_age: self
+                .epochs
+                .observe(state.edge().assignment.map(|assigned| assigned.epoch)),
         };
         let claim = AddressClaim::find(state, view.id(), facts);
         let probes = self.probe(facts.can_probe && claim.needs_probe(has_address)).await?;

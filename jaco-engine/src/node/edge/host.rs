@@ -98,7 +98,7 @@ impl NodeEdge {
 
         let all = interfaces.list_addresses().await?;
         let own =
-            all.iter().filter(|own| own.role == AddressRole::Own).map(|own| own.network.addr());
+            all.iter().filter(|held| held.role == AddressRole::Own).map(|held| held.network.addr());
         let public: Vec<_> =
             own.filter(|ip| is_public_address(*ip) && self.listens_on(*ip)).collect();
 
@@ -136,7 +136,7 @@ pub(super) async fn has_floating_address(
     address: IpAddr,
 ) -> Result<bool, FloatingError> {
     let all = interfaces.list_addresses().await?;
-    Ok(all.iter().any(|own| own.role == AddressRole::Floating && own.network.addr() == address))
+    Ok(all.iter().any(|held| held.role == AddressRole::Floating && held.network.addr() == address))
 }
 
 #[async_trait]

@@ -142,7 +142,7 @@ impl Withdrawal {
         node: &Node,
         silent: &BTreeSet<NodeId>,
     ) -> Option<Duration> {
-        let steady = &self.streaks.observe(state, |own| find_exclusion(state, own).is_some());
+        let steady = &self.streaks.observe(state, |node| find_exclusion(state, node).is_some());
         let facts = HealthFacts {
             is_current: view.is_current(state),
             departure: view.departure(),

@@ -111,7 +111,7 @@ impl KeptImages {
     pub(super) fn open(&self, id: &str, layers: &BTreeSet<Digest>) -> Option<ImageLayers> {
         let path = self.path(id);
         let blobs = self.blobs(id)?;
-        let is_filled = self.filled.lock_anyway().iter().any(|own| own.path == path);
+        let is_filled = self.filled.lock_anyway().iter().any(|entry| entry.path == path);
         if !is_filled {
             return None;
         }
@@ -137,8 +137,8 @@ impl KeptImages {
 
         let limit = self.free_bytes() / FREE_SPACE_DIVISOR;
         let mut filled = self.filled.lock_anyway();
-        filled.retain(|own| own.since.elapsed() < lifetime && exists(&own.path));
-        while filled.iter().map(|own| own.bytes).sum::<u64>() > limit {
+        filled.retain(|entry| entry.since.elapsed() < lifetime && exists(&entry.path));
+        while filled.iter().map(|entry| entry.bytes).sum::<u64>() > limit {
             filled.remove(0);
         }
 
@@ -146,7 +146,7 @@ impl KeptImages {
         for entry in fs::read_dir(&self.directory).into_iter().flatten().flatten() {
             let path = entry.path();
             let is_unused = entry.file_name().to_string_lossy().starts_with(PREFIX)
-                && filled.iter().all(|own| own.path != path);
+                && filled.iter().all(|entry| entry.path != path);
             let unused = if exists(&path) { path.join("files") } else { path };
             if is_unused && unused.exists() {
                 fs::remove_dir_all(unused)?;

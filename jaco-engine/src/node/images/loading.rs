@@ -108,7 +108,7 @@ impl EngineImages {
     ) -> (StoredImage, usize) {
         let rank = |image: &StoredImage| {
             let common =
-                image.layers.iter().zip(layers).take_while(|(own, other)| own == other).count();
+                image.layers.iter().zip(layers).take_while(|(layer, other)| layer == other).count();
 
             let mut known = 0;
             if needs_blobs
@@ -139,7 +139,7 @@ impl EngineImages {
         for_peers: bool,
     ) -> Result<MissingParts, ApiError> {
         let (same, mut others): (Vec<_>, Vec<_>) =
-            self.list().await?.into_iter().partition(|own| own.id == image.id);
+            self.list().await?.into_iter().partition(|other| other.id == image.id);
         if let Some(same) = same.first() {
             let has_space = self.kept.free_bytes() > same.size.saturating_add(2 * RESERVED_BYTES);
             // The engine has the image, but its layers are worth receiving in order to pass them
@@ -149,7 +149,7 @@ impl EngineImages {
                 return Ok(MissingParts { has_image: true, ..MissingParts::default() });
             }
             // Other nodes are unlikely to have the builds that were never sent.
-            others.retain(|own| self.kept.blobs(&own.id).is_some() || !own.names.is_empty());
+            others.retain(|other| self.kept.blobs(&other.id).is_some() || !other.names.is_empty());
         }
 
         let needs_blobs = same.is_empty() && self.runtime.reuses_blobs();

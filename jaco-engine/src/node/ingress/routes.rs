@@ -50,7 +50,9 @@ pub(crate) fn build_ingress_config(
     let mut routes: Vec<_> = routes.collect();
 
     // The ingress prefers local replicas, so a new one on another node might get no requests.
-    for route in routes.iter_mut().filter(|own| served.extras.on_trial.contains(&own.deployment)) {
+    for route in
+        routes.iter_mut().filter(|route| served.extras.on_trial.contains(&route.deployment))
+    {
         for upstream in &mut route.upstreams {
             upstream.local = false;
         }

@@ -149,7 +149,9 @@ impl MetricsEncoder<'_> {
 
     fn exposure(&mut self, volumes: &[VolumeExposure]) -> fmt::Result {
         let mut values = Vec::new();
-        for own in volumes.iter().filter(|own| own.limit.is_none() && !own.services.is_empty()) {
+        for own in
+            volumes.iter().filter(|exposed| exposed.limit.is_none() && !exposed.services.is_empty())
+        {
             for (lost, loss) in [("node", &own.if_node_lost), ("all", &own.if_all_lost)] {
                 let seconds = loss.recovery_point().map_or(0, |point| point.taken_at.0 / 1000);
                 values.push(([("volume", &*own.volume.id), ("lost", lost)], seconds));

@@ -62,8 +62,11 @@ struct CheckProgress {
 fn list_checked_routes(state: &State) -> BTreeMap<ProblemSubject, CheckedRoute> {
     let mut routes = BTreeMap::new();
     for row in state.deployments() {
-        let is_rolling = row.rollout.as_ref().is_some_and(|own| own.phase == RolloutPhase::Rolling);
-        for route in state.active_revision(&row.name).into_iter().flat_map(|own| &own.routes) {
+        let is_rolling =
+            row.rollout.as_ref().is_some_and(|rollout| rollout.phase == RolloutPhase::Rolling);
+        for route in
+            state.active_revision(&row.name).into_iter().flat_map(|revision| &revision.routes)
+        {
             let Some(check) = route.options.check.clone() else { continue };
             let interval = if is_rolling { TICK_INTERVAL } else { check.interval.to_std() };
             let checked = CheckedRoute {
@@ -81,7 +84,7 @@ fn list_checked_routes(state: &State) -> BTreeMap<ProblemSubject, CheckedRoute> 
 /// Returns whether the turn with this number is a node's.
 fn is_own_turn(state: &State, node: NodeId, turn: u64) -> bool {
     let ready: Vec<_> =
-        state.servers().filter(|own| own.condition == NodeCondition::Ready).collect();
+        state.servers().filter(|server| server.condition == NodeCondition::Ready).collect();
     let position = turn.checked_rem(ready.len() as u64);
     position.is_some_and(|position| ready[position as usize].id == node)
 }

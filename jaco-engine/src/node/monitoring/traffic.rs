@@ -94,9 +94,9 @@ impl HeartbeatReporter {
         let jump_ms = self.jumps.measure(now, self.clock.uptime());
         heartbeat.clock = Some(pb::ClockReport { now: now.0, jump_ms });
 
-        heartbeat.digest = self.digester.poll().map(|own| pb::DigestReport {
-            index: own.index,
-            digest: own.digest.0.to_vec(),
+        heartbeat.digest = self.digester.poll().map(|computed| pb::DigestReport {
+            index: computed.index,
+            digest: computed.digest.0.to_vec(),
             version: build::full_version().to_owned(),
         });
     }

@@ -18,11 +18,11 @@ pub(crate) fn build_container_forwarders(
     let addresses =
         |replica: &ReplicaId| network_config.containers.get(replica).into_iter().flatten();
     let forwarders = servers.iter().flat_map(|(replica, servers)| {
-        addresses(replica).map(move |(_, own)| {
+        addresses(replica).map(move |(_, address)| {
             let allowed = servers
                 .iter()
-                .filter_map(|server| reachable_server(network_config, replica, *own, *server));
-            (*own, allowed.map(|server| SocketAddr::new(server, DNS_PORT)).collect())
+                .filter_map(|server| reachable_server(network_config, replica, *address, *server));
+            (*address, allowed.map(|server| SocketAddr::new(server, DNS_PORT)).collect())
         })
     });
     ContainerForwarders {

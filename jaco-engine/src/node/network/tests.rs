@@ -176,9 +176,9 @@ fn a_container_is_answered_by_its_own_servers_where_it_could_ask_them_itself() {
     ];
     let own = [(parse("shop.web.1"), servers.map(parse).into())].into();
     let found = build_container_forwarders(&network_config, &own);
-    let expected = |own: &str| {
-        let asked = ["192.0.2.53", own, "10.244.3.9"];
-        (parse(own), asked.map(|server| SocketAddr::new(parse(server), 53)).into())
+    let expected = |local: &str| {
+        let asked = ["192.0.2.53", local, "10.244.3.9"];
+        (parse(local), asked.map(|server| SocketAddr::new(parse(server), 53)).into())
     };
     assert_eq!(found.servers, [expected("10.244.0.2"), expected("10.244.1.2")].into());
     assert!(!found.starting);

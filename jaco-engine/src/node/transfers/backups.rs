@@ -122,8 +122,9 @@ async fn find_roots(
     copy: &FileWorker<Mirror>,
     backup: &VolumeBackup,
 ) -> Result<MirrorSelection, TransferError> {
-    let name_root = |own: &BackedUpVolume| transferred_volume_name(&own.volume.name);
-    let names = backup.volumes.iter().map(|own| (own.path.clone(), name_root(own))).collect();
+    let name_root = |stored: &BackedUpVolume| transferred_volume_name(&stored.volume.name);
+    let names =
+        backup.volumes.iter().map(|stored| (stored.path.clone(), name_root(stored))).collect();
     copy.run(move |copy| copy.select(names)).await
 }
 
@@ -222,7 +223,7 @@ fn count_damaged(repository: &Repository, new: &VolumeBackup) -> Result<usize, C
     }
 
     let shares_volume = |old: &VolumeBackup| {
-        new.volumes.iter().any(|own| old.find_volume(&own.volume.name).is_some())
+        new.volumes.iter().any(|stored| old.find_volume(&stored.volume.name).is_some())
     };
     let all = read_backups(repository)?.into_iter().flatten();
     Ok(all.filter(|old| old.is_damaged && shares_volume(old)).count())
@@ -291,7 +292,7 @@ impl NodeTransfers {
 
     /// Says why this node could not restore a backup, so that nobody learns it in an emergency.
     fn find_restore_obstacle(&self, transfer: &Transfer, backup: &VolumeBackup) -> Option<String> {
-        let check = |own: &BackedUpVolume| self.check_partial_mounts(transfer, &own.volume);
+        let check = |stored: &BackedUpVolume| self.check_partial_mounts(transfer, &stored.volume);
         let refusal = backup.volumes.iter().try_for_each(check).err()?;
         Some(format!("a restore would fail: {}", refusal.message()))
     }

@@ -96,7 +96,8 @@ impl NodeTransfers {
         let state = self.state();
         for name in plan.volumes.iter().map(|installed| &installed.volume.name) {
             let record = state.volume_record(name, self.membership.id);
-            let was_bound = record.is_some_and(|own| own.condition == StorageCondition::Bound);
+            let was_bound =
+                record.is_some_and(|record| record.condition == StorageCondition::Bound);
             if was_bound && self.find_binding(name).await?.is_none() {
                 return Ok(true);
             }

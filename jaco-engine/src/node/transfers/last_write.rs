@@ -24,7 +24,7 @@ impl NodeTransfers {
 
         let mut roots = Roots::new();
         for volume in
-            transfer.volumes.iter().filter(|own| !transfer.operation.emptied().contains(own))
+            transfer.volumes.iter().filter(|volume| !transfer.operation.emptied().contains(volume))
         {
             if let Some(directory) = self.find_former_data(transfer, volume).await? {
                 roots.insert(roots.len().to_string(), directory);

@@ -120,7 +120,8 @@ fn reconstruct_safety_point(before: &Transfer, state: &State) -> Transfer {
         ended.phase = TransferPhase::Done;
         ended.changed_at = taken_at;
     } else {
-        let failure = state.find_pending_safety_point(before).and_then(|own| own.failure.clone());
+        let failure =
+            state.find_pending_safety_point(before).and_then(|pending| pending.failure.clone());
         ended.phase = TransferPhase::Failed;
         ended.reason = failure.or_else(|| Some("the safety point was given up".to_owned()));
     }

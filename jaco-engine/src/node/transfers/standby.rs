@@ -56,7 +56,7 @@ impl NodeTransfers {
         };
         let departure = tokio::select! {
             () = work => return,
-            departure = departures.wait_for(Option::is_some) => departure.ok().and_then(|own| *own),
+            departure = departures.wait_for(Option::is_some) => departure.ok().and_then(|departure| *departure),
         };
 
         if let Some(departure) = departure {
@@ -202,19 +202,20 @@ impl NodeTransfers {
     }
 
     pub(super) fn is_engine_down(&self, state: &State) -> bool {
-        state.node(self.membership.id).is_some_and(|own| own.condition == NodeCondition::Degraded)
+        state.node(self.membership.id).is_some_and(|node| node.condition == NodeCondition::Degraded)
     }
 
     /// Returns whether the agent starts no writer of a copy's volumes.
     fn is_held(&self, state: &State, copy: &VolumeCopy) -> bool {
         let assignment = self.assignments.borrow();
         let Some(assignment) = assignment.as_deref() else { return false };
-        let mut assigned = assignment.replicas.values().filter(|own| own.intent == Intent::Run);
+        let mut assigned =
+            assignment.replicas.values().filter(|replica| replica.intent == Intent::Run);
 
-        assigned.all(|own| {
+        assigned.all(|replica| {
             let writes =
-                state.replica(&own.id).is_some_and(|row| state.writes_to(row, &copy.volumes));
-            !writes || !own.waiting_on.is_empty()
+                state.replica(&replica.id).is_some_and(|row| state.writes_to(row, &copy.volumes));
+            !writes || !replica.waiting_on.is_empty()
         })
     }
 

@@ -80,7 +80,8 @@ impl NodeTransfers {
             let location = self.find_location(volume);
             // A disk that is no longer mounted must not empty the copy.
             let record = state.volume_record(&volume.name, self.membership.id);
-            if let Some((record, found)) = record.filter(|own| own.is_marked).zip(find(&location))
+            if let Some((record, found)) =
+                record.filter(|record| record.is_marked).zip(find(&location))
                 && found.lacks_lineage(&record.data_lineage().id).unwrap_or(true)
             {
                 return Err(TransferError::fail(format!(

@@ -104,9 +104,9 @@ pub fn dependency_status(
     for replica in own() {
         own_services.entry(&replica.id.deployment).or_default().insert(&replica.id.service);
     }
-    let replicas = own_services.iter().flat_map(|(deployment, own)| {
+    let replicas = own_services.iter().flat_map(|(deployment, services)| {
         let is_needed =
-            move |r: &&Arc<Replica>| own.iter().any(|service| **service != r.id.service);
+            move |r: &&Arc<Replica>| services.iter().any(|service| **service != r.id.service);
         state.replicas_of(deployment).filter(is_needed)
     });
     let healthy = replicas.filter(|r| r.is_running() && state.task(&r.id).is_none()).map(|r| {

@@ -26,7 +26,7 @@ pub fn hold_writers(state: &State, node: NodeId, has_lease: bool, assignment: &m
             state.replicas_on(node).filter(|replica| state.writes_to(replica, &copy.volumes));
         for replica in writers {
             let assigned = assignment.replicas.get_mut(&replica.id);
-            if let Some(assigned) = assigned.filter(|own| own.intent == Intent::Run) {
+            if let Some(assigned) = assigned.filter(|replica| replica.intent == Intent::Run) {
                 assigned.waiting_on.push(format!("the release of its copy on {}", copy.node));
             }
         }
@@ -116,7 +116,7 @@ mod tests {
 
             let mut assignment = project(&rows.state, SOURCE, &NoDocuments, true).unwrap();
             hold_writers(&rows.state, SOURCE, has_lease, &mut assignment);
-            let mut waits = assignment.replicas.values().flat_map(|own| &own.waiting_on);
+            let mut waits = assignment.replicas.values().flat_map(|replica| &replica.waiting_on);
             let is_waiting = waits.any(|wait| wait == "the release of its copy on b");
             assert_eq!(is_waiting, is_held, "{writers:?} {has_lease} {delay:?}");
         }

@@ -83,7 +83,7 @@ fn record_report(tx: &mut Transaction<'_>, node: NodeId, report: &EdgeReport) {
 fn assign(tx: &mut Transaction<'_>, choice: &HolderChoice) {
     let HolderChoice { address, node, predecessor } = *choice;
     let state = tx.view();
-    let previous = state.edge().assignment.map(|own| own.node);
+    let previous = state.edge().assignment.map(|assigned| assigned.node);
     let Some(holder) = state.node(node) else { return };
     if state.edge().settings.floating_address != Some(address) || previous == Some(node) {
         return;

@@ -92,7 +92,8 @@ fn refuse_outdated(name: &RepoName) -> Rejection {
 }
 
 fn find_record<'a>(repo: &'a mut StoredRepo, key: &StackKey) -> Option<&'a mut StackRecord> {
-    let branch = repo.branches.iter_mut().find(|own| own.preview() == key.preview.as_deref())?;
+    let branch =
+        repo.branches.iter_mut().find(|branch| branch.preview() == key.preview.as_deref())?;
     branch.stacks.get_mut(&key.path)
 }
 

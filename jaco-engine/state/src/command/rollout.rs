@@ -146,7 +146,7 @@ pub(super) fn set_undone_update(
     let state = tx.view();
     let row = state.deployment(name).filter(|_| state.follows(Rules::V0_1_3));
     let applied = row.and_then(|row| state.revision_before_scaling(name, row.revision));
-    let Some(applied) = applied.filter(|own| own.undone != undone) else { return };
+    let Some(applied) = applied.filter(|applied| applied.undone != undone) else { return };
 
     let mut revision = StoredRevision::clone(applied);
     revision.undone = undone;

@@ -42,7 +42,9 @@ pub(super) fn record_translation(
     translated_with: Option<Digest>,
 ) {
     let active = tx.view().active_revision(name);
-    let Some(active) = active.filter(|own| own.translated_with != translated_with) else { return };
+    let Some(active) = active.filter(|revision| revision.translated_with != translated_with) else {
+        return;
+    };
 
     let mut revision = StoredRevision::clone(active);
     revision.translated_with = translated_with;

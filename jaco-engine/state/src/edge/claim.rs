@@ -109,9 +109,10 @@ impl AddressClaim {
             return Self::Unknown(None);
         }
 
-        let mut others: Vec<_> = state.servers().filter(|own| own.id != assignment.node).collect();
-        others.sort_by_key(|own| own.is_being_emptied());
-        let turn = others.iter().position(|own| own.id == node);
+        let mut others: Vec<_> =
+            state.servers().filter(|server| server.id != assignment.node).collect();
+        others.sort_by_key(|server| server.is_being_emptied());
+        let turn = others.iter().position(|server| server.id == node);
         Self::Unknown(turn.map(|turn| MIN_VACANCY + Duration::from_secs((turn % MAX_TURNS) as u64)))
     }
 

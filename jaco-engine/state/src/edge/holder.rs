@@ -39,8 +39,8 @@ pub(crate) fn can_hold(state: &State, node: &Node) -> bool {
     let edge = state.edge();
     node.condition != NodeCondition::Down
         && !state.is_witness(node.id)
-        && edge.reports.get(&node.id).is_some_and(|own| own.departure.is_none())
-        && edge.floating_report(node.id).is_some_and(|own| own.obstacle.is_none())
+        && edge.reports.get(&node.id).is_some_and(|report| report.departure.is_none())
+        && edge.floating_report(node.id).is_some_and(|report| report.obstacle.is_none())
 }
 
 /// Returns the node to which the address must move, if it must.
@@ -50,14 +50,14 @@ pub fn choose_holder(state: &State, responds: impl Fn(NodeId) -> bool) -> Option
     let has_address = |node| edge.tenure(node) != AddressTenure::Absent;
 
     let rank = |node: &Node| {
-        let assignment = edge.assignment.filter(|own| own.node == node.id);
+        let assignment = edge.assignment.filter(|assigned| assigned.node == node.id);
         HolderRank {
             may_fail_clients: !serves_clients(state, node),
             is_not_ready: node.condition != NodeCondition::Ready,
             is_excluded: find_exclusion(state, node).is_some(),
-            missed_nodes: edge.reports.get(&node.id).map_or(0, |own| own.missed_nodes.len()),
+            missed_nodes: edge.reports.get(&node.id).map_or(0, |report| report.missed_nodes.len()),
             is_not_incumbent: assignment
-                .is_none_or(|own| own.is_confirmed && !has_address(own.node)),
+                .is_none_or(|assigned| assigned.is_confirmed && !has_address(assigned.node)),
             lacks_address: !has_address(node.id),
             is_unassigned: assignment.is_none(),
             closed_ports: state.closed_listeners_of(node.id).map_or(0, |closed| closed.len()),
@@ -65,7 +65,7 @@ pub fn choose_holder(state: &State, responds: impl Fn(NodeId) -> bool) -> Option
     };
     let alive = || state.nodes().filter(|node| responds(node.id));
     let node = alive().filter(|node| can_hold(state, node)).min_by_key(|node| rank(node))?.id;
-    if edge.assignment.is_some_and(|own| own.node == node) {
+    if edge.assignment.is_some_and(|assigned| assigned.node == node) {
         return None;
     }
 
@@ -89,7 +89,7 @@ pub fn find_holder(state: &State) -> Option<&Node> {
 #[must_use]
 pub fn awaits_successor(state: &State, node: NodeId) -> bool {
     let edge = state.edge();
-    let is_assigned = edge.assignment.is_some_and(|own| own.node == node);
+    let is_assigned = edge.assignment.is_some_and(|assigned| assigned.node == node);
     (is_assigned || edge.tenure(node) != AddressTenure::Absent)
         && state.nodes().any(|other| other.id != node && can_hold(state, other))
 }

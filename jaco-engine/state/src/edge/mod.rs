@@ -41,9 +41,10 @@ pub(crate) fn serves_clients(state: &State, node: &Node) -> bool {
 
 fn find_outage(state: &State, node: &Node) -> Option<TrafficExclusion> {
     let report = state.edge().reports.get(&node.id);
-    let departure = report.and_then(|own| own.departure);
+    let departure = report.and_then(|report| report.departure);
     // Nodes cannot report while a member is outdated, and must keep their clients.
-    let has_ingress = report.map_or_else(|| has_outdated_member(state), |own| own.has_ingress);
+    let has_ingress =
+        report.map_or_else(|| has_outdated_member(state), |report| report.has_ingress);
     let has_closed_port = state
         .closed_listeners_of(node.id)
         .is_some_and(|closed| closed.contains_key("http") || closed.contains_key("https"));
@@ -54,7 +55,7 @@ fn find_outage(state: &State, node: &Node) -> Option<TrafficExclusion> {
         Some(TrafficExclusion::NotReady)
     } else if !has_ingress || has_closed_port {
         Some(TrafficExclusion::NoIngress)
-    } else if report.is_some_and(|own| !own.missed_nodes.is_empty()) {
+    } else if report.is_some_and(|report| !report.missed_nodes.is_empty()) {
         Some(TrafficExclusion::CutOff)
     } else if departure.is_some() {
         Some(TrafficExclusion::Restarting)

@@ -50,7 +50,9 @@ pub(super) fn reaches_nothing(state: &State, silent: &BTreeSet<NodeId>) -> bool 
         return false;
     }
     let entrances = state.list_served_entrances();
-    let hosts: BTreeSet<_> =
-        entrances.values().flat_map(|own| list_hosts(state, own.deployment, own.service)).collect();
+    let hosts: BTreeSet<_> = entrances
+        .values()
+        .flat_map(|entrance| list_hosts(state, entrance.deployment, entrance.service))
+        .collect();
     !hosts.is_empty() && hosts.is_subset(silent)
 }

@@ -18,7 +18,8 @@ const MAX_PUBLISHERS: usize = 3;
 /// cluster without public ones, because clients from the internet would try them, too.
 #[must_use]
 pub fn list_addresses(state: &State, node: &Node) -> BTreeSet<IpAddr> {
-    let public = |node: &Node| state.edge().reports.get(&node.id).map(|own| &own.public_addresses);
+    let public =
+        |node: &Node| state.edge().reports.get(&node.id).map(|report| &report.public_addresses);
     if state.servers().filter_map(|server| public(server)).all(BTreeSet::is_empty) {
         return BTreeSet::from([node.facts.api_addr.ip()]);
     }
@@ -77,7 +78,7 @@ pub fn plan_records(state: &State, steady: &SteadyTimes) -> Option<BTreeSet<IpAd
 /// Lists the nodes that have a DNS provider, even if they are down.
 pub fn list_equipped(state: &State) -> impl Iterator<Item = &Arc<Node>> {
     let reports = &state.edge().reports;
-    state.nodes().filter(|node| reports.get(&node.id).is_some_and(|own| own.has_dns_provider))
+    state.nodes().filter(|node| reports.get(&node.id).is_some_and(|report| report.has_dns_provider))
 }
 
 /// Lists the nodes that keep the records up to date: the oldest that can, and the next for each one

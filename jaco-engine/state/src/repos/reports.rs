@@ -40,12 +40,13 @@ pub fn plan_reports(state: &State, name: &RepoName, repo: &StoredRepo) -> Report
     let mut stacks = describe_stacks(state, repo);
     for stack in stacks.iter_mut().filter(|stack| stack.state == StackState::Held) {
         let applied = stack.deployment.as_ref().and_then(|name| repo.applied.get(name));
-        if applied.is_some_and(|own| own.has_succeeded && own.commit == stack.commit) {
+        if applied.is_some_and(|applied| applied.has_succeeded && applied.commit == stack.commit) {
             stack.state = StackState::Deployed;
         }
     }
 
-    let wanted = Vec::from_iter(stacks.iter().filter_map(|own| describe_result(state, name, own)));
+    let wanted =
+        Vec::from_iter(stacks.iter().filter_map(|status| describe_result(state, name, status)));
     for (context, reported) in &repo.reported {
         let next = wanted.iter().find(|status| status.context == *context);
         let is_abandoned = reported.state == CommitState::Pending

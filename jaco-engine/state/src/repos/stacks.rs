@@ -110,7 +110,10 @@ fn plan_stack(
             old.clone()
         }
         _ => StackRecord {
-            overrides: stack.deployment.as_ref().and_then(|own| state.find_intervention(repo, own)),
+            overrides: stack
+                .deployment
+                .as_ref()
+                .and_then(|deployment| state.find_intervention(repo, deployment)),
             is_reconfigured: false,
             deployment: stack.deployment,
             commit: commit.clone(),

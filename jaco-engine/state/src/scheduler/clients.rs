@@ -11,8 +11,9 @@ use crate::state::State;
 /// Returns whether a replica has an old version, and may still open connections.
 fn is_old_client(state: &State, replica: &Replica) -> bool {
     let planned = state.active_service(&replica.id.deployment, &replica.id.service);
-    planned.is_some_and(|own| own.schedule.mode == Mode::Service && own.schedule.beside.is_none())
-        && replica.observed.state == ReplicaState::Running
+    planned.is_some_and(|planned| {
+        planned.schedule.mode == Mode::Service && planned.schedule.beside.is_none()
+    }) && replica.observed.state == ReplicaState::Running
         && !state.is_current(replica)
         && state.node(replica.node).is_some_and(|node| node.condition.holds_replicas())
 }

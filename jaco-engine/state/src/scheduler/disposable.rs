@@ -22,7 +22,7 @@ fn plan_fresh_start<'a>(
         return None;
     }
     let group = state.data_group(record);
-    let is_global = group.services.iter().any(|(.., own)| own.schedule.is_global());
+    let is_global = group.services.iter().any(|(.., planned)| planned.schedule.is_global());
     if is_global || !group.volumes.iter().all(|volume| state.is_disposable(volume)) {
         return None;
     }
@@ -38,14 +38,14 @@ fn plan_fresh_start<'a>(
 
 /// Returns whether the services of a group may run on two nodes for a moment.
 fn may_overlap(group: &DataGroup<'_>) -> bool {
-    group.services.iter().all(|(.., own)| !own.schedule.never_runs_twice())
+    group.services.iter().all(|(.., planned)| !planned.schedule.never_runs_twice())
 }
 
 /// Returns whether a replica leaves a node that is drained, although it has volumes there.
 pub(crate) fn leaves_without_data(state: &State, replica: &Replica, node: &Node) -> bool {
     let mut own = state
         .local_volumes_on(node.id)
-        .filter(|own| state.mounts_volume(replica, &own.volume.name));
+        .filter(|record| state.mounts_volume(replica, &record.volume.name));
     let planned = own.next().and_then(|record| plan_fresh_start(state, record, node));
 
     planned.is_some_and(|(_, group)| may_overlap(&group))
@@ -69,7 +69,7 @@ pub fn plan_disposals(
             let delays = group
                 .services
                 .iter()
-                .map(|(.., own)| delay_before_move(&own.schedule, state.settings()));
+                .map(|(.., planned)| delay_before_move(&planned.schedule, state.settings()));
             let delay = delays.max().unwrap_or_default().to_std();
 
             let may_leave = match find_outage(state, &[], source) {

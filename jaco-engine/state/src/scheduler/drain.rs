@@ -42,7 +42,7 @@ pub fn obstacles(state: &State, node: NodeId) -> Vec<(ReplicaId, String)> {
         found.extend(obstacles_of_service(&mut pass, row, deployment, service));
     }
     found.retain(|(id, _)| {
-        !state.replica(id).is_some_and(|own| leaves_without_data(state, own, row))
+        !state.replica(id).is_some_and(|replica| leaves_without_data(state, replica, row))
     });
     found
 }

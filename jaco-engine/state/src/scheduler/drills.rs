@@ -11,7 +11,7 @@ pub fn list_drillable(state: &State) -> impl Iterator<Item = &DeploymentName> {
     let deployments = state.deployments().filter(|deployment| {
         let name = &deployment.name;
         !matches!(deployment.phase, DeploymentPhase::Deleting { .. })
-            && state.list_restorable(name).iter().any(|own| !state.backup_policy(own).is_off)
+            && state.list_restorable(name).iter().any(|volume| !state.backup_policy(volume).is_off)
     });
     deployments.map(|deployment| &deployment.name)
 }

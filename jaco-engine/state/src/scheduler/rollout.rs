@@ -218,11 +218,11 @@ fn keeps_outdated(state: &State, service: &ServiceInput<'_>, actions: &[Action])
 pub(super) fn outlasts_its_service(state: &State, replica: &Replica) -> bool {
     let deployment = &replica.id.deployment;
     let Some(active) = state.active_revision(deployment) else { return false };
-    let may_stay = |own: &StoredService| {
+    let may_stay = |old: &StoredService| {
         let has_successor =
             || active.services.keys().any(|name| state.is_being_added(deployment, name));
-        let stops_first = own.schedule.update.order == UpdateOrder::StopFirst;
-        !(own.schedule.has_data() || (stops_first && has_successor()))
+        let stops_first = old.schedule.update.order == UpdateOrder::StopFirst;
+        !(old.schedule.has_data() || (stops_first && has_successor()))
     };
     !active.services.contains_key(&replica.id.service)
         && replica.is_running()

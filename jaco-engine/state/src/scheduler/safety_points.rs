@@ -47,7 +47,8 @@ pub(super) fn plan_safety_point<'a>(
     let Some(pending) = &state.updates(&deployment.name).pending else { return SafetyGate::Open };
 
     // The rollout could not be rolled back, and waits for the next apply.
-    let is_own = deployment.rollout.as_ref().is_some_and(|own| own.to > pending.point.revision);
+    let is_own =
+        deployment.rollout.as_ref().is_some_and(|rollout| rollout.to > pending.point.revision);
     if is_own && !may_roll(deployment) {
         return SafetyGate::Closed;
     }
@@ -85,7 +86,7 @@ fn find_failure(
 ) -> Option<String> {
     let name = &deployment.name;
     let is_gone = |copy: &CopyId| {
-        state.copy(copy).is_none() && state.transfers().all(|own| own.copy != *copy)
+        state.copy(copy).is_none() && state.transfers().all(|transfer| transfer.copy != *copy)
     };
     let removed = pending.point.parts.iter().find(|part| is_gone(&part.copy));
     let failure = pending
@@ -97,9 +98,11 @@ fn find_failure(
         return Some(format!("no safety point could be taken: {reason}"));
     }
 
-    for (service, counters) in services.iter().filter(|(own, _)| is_waiting(state, own)) {
+    for (service, counters) in services.iter().filter(|(service, _)| is_waiting(state, service)) {
         let mut replicas = state.replicas_of_service(name, service.name);
-        if let Some(reason) = replicas.find_map(|own| preparation_failed(own, service.planned)) {
+        if let Some(reason) =
+            replicas.find_map(|replica| preparation_failed(replica, service.planned))
+        {
             return Some(reason);
         }
         if let Some(reason) = counters.failures.first() {
@@ -130,14 +133,14 @@ fn fetch_images<'a>(pass: &mut Pass<'a>, services: &Services<'a>) -> Option<Safe
     let state = pass.state;
     let mut actions = Vec::new();
     let mut is_fetching = false;
-    for (service, _) in services.iter().filter(|(own, _)| is_waiting(state, own)) {
+    for (service, _) in services.iter().filter(|(service, _)| is_waiting(state, service)) {
         let serving = service
             .outgoing
             .iter()
             .filter(|old| old.outdated && !old.lost && old.replica.is_running());
         for replica in serving.map(|old| old.replica) {
             let preparation = replica.preparation.as_ref();
-            match preparation.filter(|own| own.container == service.planned.container) {
+            match preparation.filter(|prepared| prepared.container == service.planned.container) {
                 Some(preparation) => is_fetching |= preparation.result.is_none(),
                 None if pass.blocks.refuse(state, service, replica.node).is_none() => {
                     pass.blocks.reserve(state, service, replica.node);

@@ -103,7 +103,7 @@ pub fn plan_standby<'a>(
 pub fn owes_final_update(state: &State, node: &Node) -> bool {
     let is_owed = |copy: &VolumeCopy| {
         let has_target =
-            state.node_named(&copy.node).is_some_and(|own| own.condition.holds_replicas());
+            state.node_named(&copy.node).is_some_and(|target| target.condition.holds_replicas());
 
         has_target
             && is_current(state, copy, node)
@@ -224,7 +224,7 @@ impl SourceView<'_> {
         let needs_to_write = |replica: &Replica| {
             let service = state.service_of_replica(replica).filter(|_| replica.tick.is_none());
             let has_ended =
-                service.map_or(replica.has_ended(), |own| own.schedule.has_ended(replica));
+                service.map_or(replica.has_ended(), |planned| planned.schedule.has_ended(replica));
             replica.intent == Intent::Run && !has_ended && state.writes_to(replica, &copy.volumes)
         };
         if own.condition == NodeCondition::Degraded {
@@ -245,7 +245,8 @@ impl SourceView<'_> {
         let Self { state, copy, own, facts } = *self;
         let Some(outage) = find_outage(state, &copy.volumes, own) else { return false };
         let policy = find_automatic_policy(state, copy, own, facts.now);
-        let has_waited = policy.is_some_and(|own| (facts.measure)(&outage) >= own.after.to_std());
+        let has_waited =
+            policy.is_some_and(|policy| (facts.measure)(&outage) >= policy.after.to_std());
 
         is_promoted(state, copy)
             || (has_waited && plan_failover(state, copy, "", facts.now).is_ok())

@@ -118,13 +118,13 @@ impl EdgeState {
     #[must_use]
     pub fn floating_report(&self, node: NodeId) -> Option<&FloatingReport> {
         let report = self.reports.get(&node)?.floating.as_ref();
-        report.filter(|own| Some(own.address) == self.settings.floating_address)
+        report.filter(|report| Some(report.address) == self.settings.floating_address)
     }
 
     /// Returns a node's hold on the current floating address.
     #[must_use]
     pub fn tenure(&self, node: NodeId) -> AddressTenure {
-        self.floating_report(node).map_or(AddressTenure::Absent, |own| own.tenure)
+        self.floating_report(node).map_or(AddressTenure::Absent, |report| report.tenure)
     }
 }
 

@@ -37,7 +37,8 @@ impl State {
                 }
             };
 
-            for route in revision.routes.iter().filter(|own| own.options.redirect_to.is_none()) {
+            for route in revision.routes.iter().filter(|route| route.options.redirect_to.is_none())
+            {
                 let subject = ProblemSubject::from_route(&route.domain, &route.path);
                 let options = &route.options;
                 add(subject, &route.service, options.check.as_ref(), options.auth.as_ref());
@@ -78,11 +79,11 @@ impl State {
         &'a self,
         deployment: &'a DeploymentName,
     ) -> impl Iterator<Item = &'a RouteDefinition> {
-        let active = self.active_revision(deployment).map_or(&[][..], |own| &own.routes);
+        let active = self.active_revision(deployment).map_or(&[][..], |revision| &revision.routes);
 
         // A rollback restores routes that lead to services which have already served them.
         let rollout = self.deployment(deployment).and_then(|row| row.rollout.as_ref());
-        let is_update = rollout.is_some_and(|own| own.phase != RolloutPhase::RollingBack);
+        let is_update = rollout.is_some_and(|rollout| rollout.phase != RolloutPhase::RollingBack);
         let outgoing = self.outgoing_revision(deployment).filter(|_| is_update);
 
         let removed = outgoing.into_iter().flat_map(move |revision| {

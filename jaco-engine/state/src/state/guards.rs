@@ -81,7 +81,7 @@ fn find_route<'a>(
 ) -> Option<&'a RouteDefinition> {
     let wildcard = domain.split_once('.').map(|(_, parent)| format!("*.{parent}"));
     let mut domains = [Some(domain), wildcard.as_deref(), Some("")].into_iter().flatten();
-    let served = domains.find(|own| routes.iter().any(|route| route.domain == *own))?;
+    let served = domains.find(|domain| routes.iter().any(|route| route.domain == *domain))?;
 
     let matching = routes.iter().filter(|route| route.domain == served && covers(route, path));
     matching.max_by_key(|route| route.path.len())

@@ -60,7 +60,8 @@ impl State {
         }
 
         // The rollout also knows if the rollback has failed, and is the only record of 0.1.2.
-        let is_rollback = |own: &&Rollout| own.from < applied.number && own.to >= applied.number;
+        let is_rollback =
+            |rollout: &&Rollout| rollout.from < applied.number && rollout.to >= applied.number;
         let of_rollout = deployment.rollout.as_ref().filter(is_rollback).and_then(|rollout| {
             Some(UndoneUpdate { revision: rollout.from, reason: rollout.reason.clone()? })
         });

@@ -323,7 +323,8 @@ impl State {
 
         // A deployment that is created again by hand repeats the numbers of its revisions.
         let has_commit = self.active_revision(name)?.commit.is_some();
-        let is_later = |number| !has_commit || applied.is_none_or(|own| number > own.revision);
+        let is_later =
+            |number| !has_commit || applied.is_none_or(|applied| number > applied.revision);
         let base = self.revision_before_scaling(name, row.revision)?;
         let (number, origin) = base.manifest_origin();
         match origin {

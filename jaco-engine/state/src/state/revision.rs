@@ -76,7 +76,9 @@ impl StoredRevision {
     /// Returns the number and the cause of the revision that has brought its manifest. An update of
     /// images changes neither.
     pub(crate) fn manifest_origin(&self) -> (u64, RevisionOrigin) {
-        self.update.as_ref().map_or((self.number, self.origin), |own| (own.base, own.base_origin))
+        self.update
+            .as_ref()
+            .map_or((self.number, self.origin), |update| (update.base, update.base_origin))
     }
 
     pub(crate) fn new(

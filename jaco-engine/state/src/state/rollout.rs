@@ -74,7 +74,7 @@ impl State {
     #[must_use]
     pub fn known_ports(&self, replica: &Replica) -> BTreeSet<u16> {
         self.defining_revision(replica)
-            .map(|own| list_ports(own, &replica.id.service))
+            .map(|revision| list_ports(revision, &replica.id.service))
             .unwrap_or_default()
     }
 
@@ -86,9 +86,9 @@ impl State {
         let versions =
             self.service_of_replica(replica).zip(self.active_service(deployment, service));
         let ports = self.active_revision(deployment).map(|active| list_ports(active, service));
-        versions
-            .is_some_and(|(own, next)| !own.schedule.networks.is_subset(&next.schedule.networks))
-            || ports.is_some_and(|next| !self.known_ports(replica).is_subset(&next))
+        versions.is_some_and(|(current, next)| {
+            !current.schedule.networks.is_subset(&next.schedule.networks)
+        }) || ports.is_some_and(|next| !self.known_ports(replica).is_subset(&next))
     }
 
     /// Returns the revision that the unfinished rollout of a deployment replaces.
@@ -130,7 +130,9 @@ impl State {
         use ReplicaState::{Running, Starting, Stopping};
         let is_job = |r: &Replica| {
             r.tick.is_none()
-                && self.service_of_replica(r).is_some_and(|own| own.schedule.mode == Mode::Job)
+                && self
+                    .service_of_replica(r)
+                    .is_some_and(|planned| planned.schedule.mode == Mode::Job)
         };
         let others = is_job(job).then(|| self.replicas_of(&job.id.deployment));
         others.into_iter().flatten().filter(move |other| {
@@ -170,7 +172,7 @@ impl State {
                 && self.node(job.node).is_some_and(|node| node.condition.holds_replicas())
                 && self
                     .defining_revision(job)
-                    .is_some_and(|own| depends_on(own, &job.id.service, service))
+                    .is_some_and(|revision| depends_on(revision, &job.id.service, service))
         };
         let job = self.replicas_of(deployment).map(|replica| &**replica).find(is_dependent);
         job.filter(|_| self.follows(Rules::V0_1_3))
@@ -192,7 +194,7 @@ impl State {
         // A restart changes only the epoch, and is not held up: an operator wants it now.
         let is_outdated = self
             .active_service(deployment, service)
-            .is_none_or(|own| own.container != held.container);
+            .is_none_or(|planned| planned.container != held.container);
         if !held.is_running() || !is_outdated || held.tick.is_some() {
             return None;
         }
@@ -218,7 +220,7 @@ impl State {
         let may_have_begun = matches!(seen.state, ReplicaState::Starting | ReplicaState::Running)
             || (may_be_starting && self.follows(Rules::V0_1_3));
 
-        self.service_of_replica(replica).is_some_and(|own| own.schedule.mode == Mode::Job)
+        self.service_of_replica(replica).is_some_and(|planned| planned.schedule.mode == Mode::Job)
             && (replica.intent, replica.tick) == (Intent::Run, None)
             && may_have_begun
             && self.active_revision(deployment).is_some_and(is_applied)

@@ -304,7 +304,7 @@ pub fn read(bytes: &[u8]) -> Result<State, SnapshotError> {
         released_addresses: keyed(
             "virtual address",
             m.released_addresses,
-            |own: &ReleasedAddress| own.row.address,
+            |released: &ReleasedAddress| released.row.address,
         )?,
         certificates: table("certificate", m.certificates, |c| {
             let certificate = StoredCertificate::read(c)?;

@@ -95,7 +95,7 @@ impl State {
     #[must_use]
     pub fn find_writer_ahead_of(&self, task: &Replica) -> Option<&Arc<Replica>> {
         let exclusive = &self.task(&task.id)?.exclusive_data;
-        let is_exclusive = |data: &str| exclusive.iter().any(|own| shares_data(own, data));
+        let is_exclusive = |data: &str| exclusive.iter().any(|claimed| shares_data(claimed, data));
         self.replicas_on(task.node).find(|r| {
             r.is_running()
                 && r.tick.is_none()

@@ -22,7 +22,7 @@ use crate::{
 #[must_use]
 pub fn protection_gaps(state: &State, now: Timestamp) -> Vec<ProtectionGap> {
     let mut gaps = Vec::new();
-    for exposure in state.assess_volumes().iter().filter(|own| !own.services.is_empty()) {
+    for exposure in state.assess_volumes().iter().filter(|exposed| !exposed.services.is_empty()) {
         gaps.extend(find_gaps(state, exposure, now));
     }
     // A global service has its volume on each node.
@@ -157,8 +157,10 @@ pub(super) fn list_recoveries(state: &State, replica: &Replica) -> Vec<Remedy> {
 
     // A recovery that is under way needs no advice.
     let is_recovering = |volume: &VolumeRef| {
-        state.transfers().any(|own| {
-            own.operation.is_recovery() && own.is_undecided() && own.volumes.contains(volume)
+        state.transfers().any(|transfer| {
+            transfer.operation.is_recovery()
+                && transfer.is_undecided()
+                && transfer.volumes.contains(volume)
         })
     };
     lost.filter(|volume| !is_recovering(volume))
@@ -200,8 +202,9 @@ fn advise_without_failover(state: &State, replica: &Replica) -> Option<RecoveryA
 
     let statuses = state.backup_statuses().filter(|status| status.taken_at.is_some());
     let backed_up = statuses.map(|status| &status.volume);
-    let volume = state
-        .choose_main_volume(backed_up.filter(|own| state.mounts_volume(replica, &own.name)))?;
+    let volume = state.choose_main_volume(
+        backed_up.filter(|volume| state.mounts_volume(replica, &volume.name)),
+    )?;
     let status = state.backup_status(&volume.name)?;
     if let Some(store) = status.find_storing_node().filter(|store| state.is_down(store)) {
         let outlook = format!("its last backup cannot be restored while {store} is down");
@@ -218,7 +221,7 @@ fn advise_without_failover(state: &State, replica: &Replica) -> Option<RecoveryA
 
 /// Advises a copy that has more volumes than a replica needs, unless a backup is newer.
 fn advise_partial_promotion(state: &State, replica: &Replica, copy: &VolumeCopy) -> Option<Remedy> {
-    let mounted = copy.volumes.iter().filter(|own| state.mounts_volume(replica, &own.name));
+    let mounted = copy.volumes.iter().filter(|volume| state.mounts_volume(replica, &volume.name));
     let volume = state.choose_main_volume(mounted)?;
     let time = copy.taken_at.filter(|at| Some(*at) >= state.find_own_backup(&volume.name))?;
     if state.is_down(&copy.node) || !state.exceeds_group(copy, state.used_volume(&volume.name)?) {

@@ -138,8 +138,8 @@ fn pending(state: &State, replica: &Replica) -> (ReplicaState, Option<Reason>) {
             // A promotion is offered only if its copy is at least as new as the backup.
             let mut actions = super::protection::list_recoveries(state, replica)
                 .into_iter()
-                .map(|own| own.action);
-            let promotion = actions.find(|own| matches!(own, OperatorAction::Promote { .. }));
+                .map(|remedy| remedy.action);
+            let promotion = actions.find(|action| matches!(action, OperatorAction::Promote { .. }));
             reason.message += &format!("; `{}` brings it back", promotion.unwrap_or(restore));
         }
         return (ReplicaState::Pending, Some(reason));

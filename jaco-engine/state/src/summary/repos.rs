@@ -19,8 +19,9 @@ pub fn find_obstacle(repo: &StoredRepo) -> Option<String> {
         return repo.failure.clone();
     }
 
-    let branch =
-        repo.branch(None).filter(|own| own.stacks.is_empty() && own.epoch == repo.epoch)?;
+    let branch = repo
+        .branch(None)
+        .filter(|branch| branch.stacks.is_empty() && branch.epoch == repo.epoch)?;
     let place = match repo.settings.paths.as_slice() {
         [] => "the root directory".to_owned(),
         paths => format!("a directory that matches {}", paths.join(" or ")),
@@ -118,7 +119,7 @@ pub(crate) fn judge_rollout(
     let is_replaced = base.number > applied.revision;
     if is_replaced && base.commit.as_ref() != Some(&applied.commit) {
         let is_ending =
-            row.rollout.as_ref().is_some_and(|own| own.phase == RolloutPhase::RollingBack);
+            row.rollout.as_ref().is_some_and(|rollout| rollout.phase == RolloutPhase::RollingBack);
         let verdict = if is_ending { "being rolled back" } else { "rolled back" };
         return match (base.manifest_origin().1, state.find_undone_update(row)) {
             (_, Some(undone)) => Err(format!("{verdict}: {}", undone.reason)),
@@ -133,7 +134,8 @@ pub(crate) fn judge_rollout(
     let status = super::deployment::status(state, row);
     // A failure without a reason belongs to an earlier commit, which this one has reverted.
     let rollout = row.rollout.as_ref();
-    let rollout = rollout.filter(|own| own.phase != RolloutPhase::Failed || own.reason.is_some());
+    let rollout =
+        rollout.filter(|rollout| rollout.phase != RolloutPhase::Failed || rollout.reason.is_some());
     match (status.state, rollout.map(|rollout| &rollout.phase)) {
         (_, Some(RolloutPhase::Rolling | RolloutPhase::RollingBack)) => Ok(false),
         (DeploymentState::Active | DeploymentState::Scheduled, _) => Ok(true),

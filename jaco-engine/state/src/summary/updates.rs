@@ -14,7 +14,7 @@ use crate::{
 pub fn describe_updates(state: &State, name: &DeploymentName, now: Timestamp) -> DeploymentUpdates {
     let rules = EffectiveRules::new(state, name);
     let record = state.updates(name);
-    let points = state.list_safety_points(name, now).rev().filter(|own| !own.parts.is_empty());
+    let points = state.list_safety_points(name, now).rev().filter(|point| !point.parts.is_empty());
 
     let mut status = DeploymentUpdates::new(name.clone());
     status.policy = rules.policy;

@@ -181,7 +181,8 @@ impl TrafficHistory {
 
         for row in state.deployments() {
             let name = &row.name;
-            let rollout = row.rollout.as_ref().filter(|own| own.phase == RolloutPhase::Rolling);
+            let rollout =
+                row.rollout.as_ref().filter(|rollout| rollout.phase == RolloutPhase::Rolling);
             let Some(rollout) = rollout else { continue };
             let Some(before) = state.stored_revision(name, rollout.from) else { continue };
             let Some(after) = state.active_revision(name) else { continue };

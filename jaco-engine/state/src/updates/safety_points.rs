@@ -44,7 +44,8 @@ impl State {
     /// because an application migrates its database even if the database's image stays.
     pub fn find_safety_scope(&self, name: &DeploymentName) -> SafetyScope {
         let pending = self.updates(name).pending.as_ref();
-        let previous = pending.and_then(|own| self.stored_revision(name, own.point.revision));
+        let previous =
+            pending.and_then(|pending| self.stored_revision(name, pending.point.revision));
         let revisions = previous.into_iter().chain(self.active_revision(name));
         let mut written = BTreeSet::new();
         for (service, planned) in revisions.flat_map(|revision| &revision.services) {
@@ -58,7 +59,7 @@ impl State {
                 scope.uncopyable.insert(data.to_owned());
             }
             let policy = self.own_policy(name, data);
-            for record in self.volume_records_named(data).filter(|own| !own.spare) {
+            for record in self.volume_records_named(data).filter(|record| !record.spare) {
                 let is_foreign = record.volume.deployment != *name
                     || self.volume_kind(record) == VolumeKind::Network;
                 if policy.is_disposable || record.condition == StorageCondition::Memory {
@@ -78,7 +79,8 @@ impl State {
             let node = seed.volume.node;
             let instant = self.instant_group(seed).volumes;
             let group = copied.extract_if(.., |other| {
-                other.volume.node == node && instant.iter().any(|own| own.name == other.volume.name)
+                other.volume.node == node
+                    && instant.iter().any(|volume| volume.name == other.volume.name)
             });
             let volumes = group.map(|record| self.volume_ref(record)).collect();
             scope.groups.push((self.node_name(node), volumes));
@@ -100,7 +102,8 @@ impl State {
 
     /// Returns a transfer that may stop the writers of a deployment or replace their data.
     pub fn find_disruptive_transfer(&self, name: &DeploymentName) -> Option<&Transfer> {
-        let includes = |volumes: &[VolumeRef]| volumes.iter().any(|own| own.deployment == *name);
+        let includes =
+            |volumes: &[VolumeRef]| volumes.iter().any(|volume| volume.deployment == *name);
         self.transfers().filter(|transfer| transfer.is_undecided()).find(|transfer| {
             let disrupts_source = match transfer.operation {
                 TransferOperation::SafetyPoint | TransferOperation::Dump(_) => false,
@@ -127,8 +130,10 @@ impl State {
         name: &'a DeploymentName,
     ) -> Option<&'a Replica> {
         let blocking = self.list_blocking_jobs(name).map(|(job, _)| job);
-        let changed =
-            self.replicas_of(name).map(|own| &**own).filter(|own| self.is_awaited_job(own));
+        let changed = self
+            .replicas_of(name)
+            .map(|replica| &**replica)
+            .filter(|replica| self.is_awaited_job(replica));
         blocking.chain(changed).find(|job| has_started(job) && !is_cut_off(self, job.node))
     }
 
@@ -231,8 +236,8 @@ impl State {
         let RevisionOrigin::AutoRollback(restored) = saved.origin else { return None };
 
         let mut points = self.updates(name).points.iter();
-        let earlier = points.find(|own| {
-            (restored..saved.number).contains(&own.revision) && !own.parts.is_empty()
+        let earlier = points.find(|point| {
+            (restored..saved.number).contains(&point.revision) && !point.parts.is_empty()
         })?;
         self.find_earlier_safety_point(name, earlier).or(Some(earlier))
     }
@@ -265,7 +270,7 @@ impl State {
                 }
                 if self
                     .used_volume(&volume.name)
-                    .is_some_and(|own| own.volume.deployment != volume.deployment)
+                    .is_some_and(|record| record.volume.deployment != volume.deployment)
                 {
                     return Some(format!("{} now belongs to another deployment", volume.id));
                 }

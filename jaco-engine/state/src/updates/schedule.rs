@@ -34,8 +34,9 @@ impl EffectiveRules {
     #[must_use]
     pub fn new(state: &State, name: &DeploymentName) -> Self {
         let settings = state.update_settings();
-        let service = state.active_revision(name).and_then(|own| own.services.values().next());
-        let mut own = service.map(|own| own.schedule.updates.clone()).unwrap_or_default();
+        let service =
+            state.active_revision(name).and_then(|revision| revision.services.values().next());
+        let mut own = service.map(|planned| planned.schedule.updates.clone()).unwrap_or_default();
         if state.preview(name).is_some() {
             own.policy = Some(UpdatePolicy::Off);
             own.schedule = None;
@@ -134,10 +135,11 @@ pub fn find_due_window(state: &State, row: &Deployment, now: Timestamp) -> Optio
 pub fn find_obstacle(state: &State, name: &DeploymentName, now: Timestamp) -> Option<String> {
     // An update that hangs must not keep all other deployments unpatched.
     let is_updating = |row: &&Arc<Deployment>| {
-        let rollout = row.rollout.as_ref().filter(|own| now.since(own.started_at) < WINDOW_LENGTH);
+        let rollout =
+            row.rollout.as_ref().filter(|rollout| now.since(rollout.started_at) < WINDOW_LENGTH);
         is_rolling_out(row)
             && rollout.is_some()
-            && state.find_last_apply(&row.name).is_some_and(|own| own.update.is_some())
+            && state.find_last_apply(&row.name).is_some_and(|revision| revision.update.is_some())
     };
     if let Some(other) = state.deployments().find(is_updating) {
         // The name may belong to another team.
@@ -160,7 +162,7 @@ pub fn find_obstacle(state: &State, name: &DeploymentName, now: Timestamp) -> Op
 /// Describes a failure that the replicas do not show now: a crash loop between two crashes, or a
 /// failed version that has run on the data. An update would end its problem before anybody has looked.
 fn find_open_failure(state: &State, name: &DeploymentName) -> Option<String> {
-    let has_data = state.find_safety_point(name, None).is_some_and(|own| !own.parts.is_empty());
+    let has_data = state.find_safety_point(name, None).is_some_and(|point| !point.parts.is_empty());
     let problems = state.monitoring().open.values().map(|record| &record.problem);
     let mut own = problems.filter(|problem| problem.deployments.contains(name));
     let failure = own.find(|problem| match problem.kind {

@@ -85,10 +85,13 @@ impl State {
         name: &DeploymentName,
         service: &ServiceName,
     ) -> bool {
-        match self.active_service(name, service).and_then(|own| own.schedule.updates.include) {
+        match self
+            .active_service(name, service)
+            .and_then(|planned| planned.schedule.updates.include)
+        {
             Some(is_included) => !is_included,
             None => {
-                self.image_finding(name, service).is_some_and(|own| own.has_opted_out)
+                self.image_finding(name, service).is_some_and(|finding| finding.has_opted_out)
                     || self.update_settings().excepts(name, service)
             }
         }
@@ -96,7 +99,7 @@ impl State {
 
     fn is_skipped(&self, name: &DeploymentName, finding: &ImageFinding) -> bool {
         let candidate = finding.candidate.as_ref();
-        candidate.is_some_and(|own| finding.undone.contains(&own.build.digest))
+        candidate.is_some_and(|candidate| finding.undone.contains(&candidate.build.digest))
             || self.is_rejected(name, finding)
     }
 
@@ -117,7 +120,7 @@ impl State {
     pub fn is_rejected_digest(&self, name: &DeploymentName, digest: &str) -> bool {
         let record = self.updates(name);
         let is_alias = |finding: &ImageFinding| {
-            finding.candidate.as_ref().is_some_and(|own| own.build.digest == digest)
+            finding.candidate.as_ref().is_some_and(|candidate| candidate.build.digest == digest)
                 && self.is_rejected(name, finding)
         };
         record.rejected.iter().any(|build| build.digest == digest)
@@ -174,7 +177,11 @@ impl UpdateSelection {
     ) -> Vec<(&'a ServiceName, &'a StoredService)> {
         match &self.service {
             Some(service) => list_with_same_image(state, name, service),
-            None => state.active_revision(name).into_iter().flat_map(|own| &own.services).collect(),
+            None => state
+                .active_revision(name)
+                .into_iter()
+                .flat_map(|revision| &revision.services)
+                .collect(),
         }
     }
 
@@ -242,12 +249,12 @@ fn list_with_same_image<'a>(
     name: &DeploymentName,
     service: &ServiceName,
 ) -> Vec<(&'a ServiceName, &'a StoredService)> {
-    let identify = |own: &'a StoredService| {
-        let image = own.schedule.image.as_str();
+    let identify = |planned: &'a StoredService| {
+        let image = planned.schedule.image.as_str();
         (RegistryPath::of_image(image), read_tag(image))
     };
     let wanted = state.active_service(name, service).map(identify);
-    let services = state.active_revision(name).into_iter().flat_map(|own| &own.services);
+    let services = state.active_revision(name).into_iter().flat_map(|revision| &revision.services);
     services.filter(|(_, other)| Some(identify(other)) == wanted).collect()
 }
 

@@ -15,7 +15,8 @@ fn in_year(year: u32) -> Timestamp {
 }
 
 fn build(digest: &str, year: u32, platforms: &[(&str, &str)]) -> RegistryBuild {
-    let platforms = platforms.iter().map(|&(platform, own)| (platform.to_owned(), own.to_owned()));
+    let platforms =
+        platforms.iter().map(|&(platform, digest)| (platform.to_owned(), digest.to_owned()));
     RegistryBuild {
         digest: digest.to_owned(),
         platforms: platforms.collect(),
@@ -77,7 +78,7 @@ fn the_age_of_a_build_outlives_errors_and_other_platforms_but_not_its_withdrawal
     ] {
         judge_tag(&mut finding, response, &BTreeSet::new(), in_year(year));
         assert_eq!(
-            finding.candidate.as_ref().map(|own| own.first_seen_at),
+            finding.candidate.as_ref().map(|candidate| candidate.first_seen_at),
             first_seen.map(in_year)
         );
     }

@@ -70,17 +70,19 @@ fn compare(
     }
 
     // If the current build lacks the platform too, the engine emulates another platform.
-    let lacks = |own: &RegistryBuild, platform: &str| {
-        !own.platforms.is_empty() && own.list_manifests(platform).is_empty()
+    let lacks = |build: &RegistryBuild, platform: &str| {
+        !build.platforms.is_empty() && build.list_manifests(platform).is_empty()
     };
     let mut platforms = finding.platforms.iter();
-    if let Some(lost) = platforms.find(|own| lacks(build, own) && !lacks(current, own)) {
+    if let Some(lost) =
+        platforms.find(|platform| lacks(build, platform) && !lacks(current, platform))
+    {
         return TagVerdict::LacksPlatform(lost.clone());
     }
 
     // The latest possible date allows for the clock of the builder.
     let plausible = FIRST_PLAUSIBLE_DATE..now.after(super::schedule::DAY);
-    let date = |own: &RegistryBuild| own.created_at.filter(|at| plausible.contains(at));
+    let date = |build: &RegistryBuild| build.created_at.filter(|at| plausible.contains(at));
     let is_older = match (date(build), date(current)) {
         (Some(new), Some(old)) if new != old => new < old,
         _ => superseded.contains(&build.digest),

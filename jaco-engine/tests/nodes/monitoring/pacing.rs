@@ -94,8 +94,10 @@ async fn a_refused_login_is_reported_and_repeated_only_after_an_hour() {
     let error = server.wait_for_refusal(&client).await;
     let refused_at = Instant::now();
     assert!(error.contains("wrong password; retrying hourly"), "{error}");
-    wait_for_problems(&client, |all| all.iter().any(|own| own.kind == ProblemKind::Notification))
-        .await;
+    wait_for_problems(&client, |all| {
+        all.iter().any(|problem| problem.kind == ProblemKind::Notification)
+    })
+    .await;
 
     // A jump spares the test most ticks of raft in this hour.
     tokio::time::pause();

@@ -302,7 +302,10 @@ async fn a_flipped_bit_fails_a_restore_and_stops_pruning() {
     site.finish(data.start_backup(&VolumeBackupOptions::new()).await).await.unwrap();
     assert_mentions(site.laptop.protection_gaps().await, "1 older backup is damaged");
     let backups = site.list_backups().await;
-    assert_eq!(Vec::from_iter(backups.iter().map(|own| own.is_damaged)), [true, false, false]);
+    assert_eq!(
+        Vec::from_iter(backups.iter().map(|backup| backup.is_damaged)),
+        [true, false, false]
+    );
 
     site.local().volume("shop/data").remove_backup(&backups[0].backup_id()).await.unwrap();
     site.back_up("shop/data").await.unwrap();

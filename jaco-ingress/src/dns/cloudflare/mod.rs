@@ -198,6 +198,10 @@ impl DnsProvider for CloudflareDns {
             let kind = if address.is_ipv4() { "A" } else { "AAAA" };
             found.create(kind, address.to_string(), is_proxied).await?;
         }
-        found.delete_where(|own| own.address().is_some_and(|own| !addresses.contains(&own))).await
+        found
+            .delete_where(|record| {
+                record.address().is_some_and(|address| !addresses.contains(&address))
+            })
+            .await
     }
 }

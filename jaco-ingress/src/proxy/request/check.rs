@@ -102,7 +102,9 @@ impl RequestContext<'_> {
             progress: None,
             upgrade: None,
             protocol: upstream_protocol(route, None),
-            response_timeout: options.timeout.map_or(CHECK_TIMEOUT, |own| own.min(CHECK_TIMEOUT)),
+            response_timeout: options
+                .timeout
+                .map_or(CHECK_TIMEOUT, |timeout| timeout.min(CHECK_TIMEOUT)),
             timers: self.peer.timers.clone(),
         };
         let response = upstream::forward(self.server, route, &mut outbound, record).await?;

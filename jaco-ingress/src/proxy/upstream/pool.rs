@@ -122,7 +122,7 @@ impl ConnectionPool {
         let mut idle = self.idle.lock_anyway();
         let stack = idle.select_own();
         // Two routes may disagree about the protocol of a port, for example while one is corrected.
-        while let Some(at) = stack.iter().rposition(|(own, _)| own.has_tls() == tls) {
+        while let Some(at) = stack.iter().rposition(|(idle, _)| idle.has_tls() == tls) {
             let (connection, since) = stack.remove(at);
             let usable = is_kept(&connection, since) && connection.is_open();
             if usable && (!verify_open || connection.is_open_now()) {

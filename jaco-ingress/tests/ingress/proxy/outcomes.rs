@@ -27,8 +27,8 @@ async fn only_requests_that_say_something_about_the_service_count() {
 
     let taken = site.ingress.take_outcomes();
     let expected = RequestOutcomes { served: 2, errors: 1, timeouts: 1 };
-    assert_eq!(Vec::from_iter(taken.routes.iter().map(|(_, own)| *own)), [expected]);
-    assert_eq!(Vec::from_iter(taken.replicas.iter().map(|(_, own)| *own)), [expected]);
+    assert_eq!(Vec::from_iter(taken.routes.iter().map(|(_, counts)| *counts)), [expected]);
+    assert_eq!(Vec::from_iter(taken.replicas.iter().map(|(_, counts)| *counts)), [expected]);
     assert!(site.ingress.take_outcomes().routes.is_empty());
 }
 

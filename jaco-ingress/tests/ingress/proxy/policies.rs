@@ -335,7 +335,8 @@ async fn a_password_is_forwarded_only_on_request_and_only_if_it_was_checked() {
 async fn only_a_401_of_the_authentication_service_leads_to_the_login_page() {
     let portal = server(|request| async move {
         let mut response = text("");
-        let verdict = request.headers().get("x-verdict").map_or(&b"401"[..], |own| own.as_bytes());
+        let verdict =
+            request.headers().get("x-verdict").map_or(&b"401"[..], |value| value.as_bytes());
         *response.status_mut() = http::StatusCode::from_bytes(verdict).unwrap();
         response.headers_mut().insert("set-cookie", http::HeaderValue::from_static("session="));
         response

@@ -169,8 +169,9 @@ impl Zone {
         let deployment = &*networks[network].deployment;
         let (NameOwner::Service(number) | NameOwner::Replica(number, _)) = target;
         let service = &networks[network].services[number];
-        let own = context.own.iter().find(|own| (own.network, own.service) == (network, number));
-        let own = own.map(|own| own.replica);
+        let own =
+            context.own.iter().find(|local| (local.network, local.service) == (network, number));
+        let own = own.map(|local| local.replica);
         let candidate = |index: usize| {
             let member = &service.replicas[index];
             let identity = (deployment, &*service.name, Some(&member.slot));

@@ -77,12 +77,12 @@ fn a_bridge_has_a_block_of_its_own_inside_its_scope() {
 
 #[test]
 fn hosts_and_containers_have_different_addresses_and_interfaces() {
-    let meshed = |interface: &str, own: &str, member: &str| {
+    let meshed = |interface: &str, local: &str, member: &str| {
         let mut rules = ruleset(&[("a/x", "10.244.0.0/24")]);
         bridge(&mut rules, "jaco-a", "a/x", "10.244.0.0/24", "10.244.0.1");
         rules.mesh = Some(MeshLink {
             interface: interface.parse().unwrap(),
-            own: [own.parse().unwrap()].into(),
+            own: [local.parse().unwrap()].into(),
             members: [member.parse().unwrap()].into(),
         });
         rules

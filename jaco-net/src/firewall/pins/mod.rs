@@ -86,7 +86,7 @@ impl Pins {
             }
         }
         let Some(mesh) = &rules.mesh else { return pins };
-        for own in mesh.own.iter().copied().map(IpNet::from).filter(|own| of_family(&own)) {
+        for own in mesh.own.iter().copied().map(IpNet::from).filter(|block| of_family(&block)) {
             let interface = &mesh.interface;
             let probe =
                 to_port(PROBE_PORT).map(|port| format!("-d {own} -i {interface} {port} {MARK}"));

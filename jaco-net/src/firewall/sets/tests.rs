@@ -33,9 +33,9 @@ fn rulesets() -> impl Strategy<Value = Ruleset> {
                     rules.bridges.insert(format!("jaco-{n}").parse().unwrap(), bridge);
                 }
             }
-            rules.mesh = mesh.map(|(own, member)| MeshLink {
+            rules.mesh = mesh.map(|(local, member)| MeshLink {
                 interface: "jaco0".parse().unwrap(),
-                own: [IpAddr::from([10, 243, 0, own])].into(),
+                own: [IpAddr::from([10, 243, 0, local])].into(),
                 members: [IpAddr::from([10, 243, 1, member])].into(),
             });
             let tcp = |port| IngressPort { protocol: Protocol::Tcp, port };

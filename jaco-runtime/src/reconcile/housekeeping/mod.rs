@@ -79,7 +79,7 @@ fn blocks_addresses(network: &Network, desired: &NetworkRequest) -> bool {
     let is_foreign = cluster.is_some() && cluster != desired.labels.get(label::CLUSTER);
     let block = network.labels.get(label::SUBNET).and_then(|block| block.parse().ok());
     is_foreign
-        && block.zip(desired.addresses).is_some_and(|(own, (wanted, _))| overlap(own, wanted))
+        && block.zip(desired.addresses).is_some_and(|(subnet, (wanted, _))| overlap(subnet, wanted))
 }
 
 /// Returns true when a network of this cluster has the desired addresses, is filtered by the desired side and has the

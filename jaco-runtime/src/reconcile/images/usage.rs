@@ -98,7 +98,10 @@ pub(crate) fn record(
 ) {
     let name = full_reference(name);
     let mut now = now.into_iter();
-    let Some(found) = now.find(|image| image.references().any(|own| own == name)) else { return };
+    let Some(found) = now.find(|image| image.references().any(|reference| reference == name))
+    else {
+        return;
+    };
     let is_new = before.iter().all(|earlier| earlier.id != found.id);
     if is_new || records.contains_key(&found.id) {
         let record = records.entry(found.id).or_default();
@@ -106,8 +109,8 @@ pub(crate) fn record(
             // Another node may ask for the same image by its digest.
             let repository = RegistryPath::of_image(&name);
             let digests =
-                found.digests.iter().filter(|own| RegistryPath::of_image(own) == repository);
-            record.names.extend(digests.map(|own| full_reference(own)));
+                found.digests.iter().filter(|digest| RegistryPath::of_image(digest) == repository);
+            record.names.extend(digests.map(|digest| full_reference(digest)));
         }
         record.names.insert(name);
         record.origin = record.origin.max(origin);

@@ -300,9 +300,9 @@ fn prefetch_images(
     at: Duration,
     until: Option<Duration>,
 ) -> WorkerStep {
-    let own_is_fetched = replica.spec.iter().flat_map(|spec| ImageRef::all(spec)).any(|own| {
-        ImageRef::all(next).all(|image| image != own)
-            && memory.images.get(&own).is_some_and(NodeImage::is_fetching)
+    let own_is_fetched = replica.spec.iter().flat_map(|spec| ImageRef::all(spec)).any(|old| {
+        ImageRef::all(next).all(|image| image != old)
+            && memory.images.get(&old).is_some_and(NodeImage::is_fetching)
     });
     if own_is_fetched || replica.prepared.is_some() {
         return WorkerStep::Wait(until);

@@ -134,7 +134,8 @@ impl SharedEngine {
         loop {
             // A stopped service may start again days later.
             let is_assigned = |assignment: &Option<Arc<Assignment>>| {
-                let mut replicas = assignment.iter().flat_map(|own| own.replicas.values());
+                let mut replicas =
+                    assignment.iter().flat_map(|assigned| assigned.replicas.values());
                 replicas.any(|replica| {
                     replica.intent == Intent::Run
                         && format!("{}.{}", replica.id.deployment, replica.id.service) == service
@@ -145,7 +146,9 @@ impl SharedEngine {
             self.pauses.owed.services.lock_anyway().get(service)?;
 
             let listed = self.runtime.list(&cluster_labels(cluster)).await.unwrap_or_default();
-            for own in listed.iter().filter(|own| own.status == ContainerStatus::Running) {
+            for own in
+                listed.iter().filter(|container| container.status == ContainerStatus::Running)
+            {
                 if !self.pauses.holds(&own.id)
                     && !own.labels.contains_key(label::SCHEDULED_RUN)
                     && name_service(&own.labels) == service

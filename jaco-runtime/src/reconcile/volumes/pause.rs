@@ -145,7 +145,7 @@ impl PauseState {
         self.locations
             .lock_anyway()
             .iter()
-            .any(|own| written.iter().any(|other| shares_data(own, other)))
+            .any(|paused| written.iter().any(|other| shares_data(paused, other)))
     }
 
     pub(in crate::reconcile) async fn shutdown(&self) {

@@ -128,11 +128,11 @@ pub(crate) fn find_predecessor<'a>(
     let mut conflicts = Vec::new();
     for container in running {
         let Some(id) = identify_predecessor(container, successor, assignment) else { continue };
-        let is_contested = |own: &str| {
-            let mut theirs = container.written.iter().filter(|other| shares_data(own, other));
-            theirs.any(|other| holds_data(other) && !is_socket(other) && !is_socket(own))
+        let is_contested = |location: &str| {
+            let mut theirs = container.written.iter().filter(|other| shares_data(location, other));
+            theirs.any(|other| holds_data(other) && !is_socket(other) && !is_socket(location))
         };
-        if let Some(location) = written.iter().copied().find(|own| is_contested(own)) {
+        if let Some(location) = written.iter().copied().find(|location| is_contested(location)) {
             conflicts.push((id, location));
         }
     }

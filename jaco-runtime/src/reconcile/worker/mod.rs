@@ -262,7 +262,7 @@ impl Worker {
         }
         let is_resumed = is_offline
             && memory.is_resumed
-            && replica.as_deref().is_some_and(|own| own.intent == Intent::Run);
+            && replica.as_deref().is_some_and(|assigned| assigned.intent == Intent::Run);
         let desired = step::choose_desired(
             replica.as_deref(),
             last.as_deref(),

@@ -40,7 +40,7 @@ pub(super) async fn present(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
 async fn find_listed(test: &EngineTest<'_>) -> Result<EngineImage, BrokenRule> {
     let reference = full_reference(test.image);
     let images = test.ask("list images", test.engine.images()).await?;
-    let is_own = |image: &&EngineImage| image.references().any(|own| own == reference);
+    let is_own = |image: &&EngineImage| image.references().any(|name| name == reference);
     let found = images.iter().find(is_own).cloned();
     some(found, "list the image of the suite", &images)
 }

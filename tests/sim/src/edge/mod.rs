@@ -155,7 +155,7 @@ impl EdgeRun {
         if outage > incident.allowed_outage() {
             return broken("clients are served in time", format!("they waited for {outage:.2?}"));
         }
-        if has_lasted && successor.is_some_and(|own| own != holder) && last == holder {
+        if has_lasted && successor.is_some_and(|successor| successor != holder) && last == holder {
             return broken("the address does not move back", format!("{holder} has it again"));
         }
         let is_stale = incident.must_change_records() && records.contains(&public_address(holder));
@@ -197,12 +197,12 @@ impl EdgeRun {
                 return false;
             }
             let status = self.site.client().edge_status().await.unwrap_or_default();
-            let address = status.floating_address.filter(|own| own.problem.is_none());
-            let records = status.dns_records.filter(|own| own.problem.is_none());
+            let address = status.floating_address.filter(|address| address.problem.is_none());
+            let records = status.dns_records.filter(|records| records.problem.is_none());
 
             self.lan.find_receiver(ADDRESS) == Some(holder)
-                && address.is_some_and(|own| own.holder == Some(host_name(holder)))
-                && records.is_some_and(|own| own.addresses == all)
+                && address.is_some_and(|address| address.holder == Some(host_name(holder)))
+                && records.is_some_and(|records| records.addresses == all)
                 && status.excluded_nodes.is_empty()
         };
         let is_settled = self.wait_until(is_settled).await;

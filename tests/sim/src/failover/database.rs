@@ -116,24 +116,31 @@ impl History {
         let mut alive = Vec::new();
         for (at, host) in hosts.iter().enumerate() {
             let mut containers = host.engine.containers();
-            containers.retain(|own| own.status.is_alive());
-            containers
-                .retain(|own| own.labels.get(label::SERVICE).is_some_and(|name| name == "db"));
+            containers.retain(|container| container.status.is_alive());
+            containers.retain(|container| {
+                container.labels.get(label::SERVICE).is_some_and(|name| name == "db")
+            });
             alive.extend(containers.into_iter().map(|container| (at, container)));
         }
         if alive.len() > 1 {
             self.overlap.get_or_insert(now);
         }
 
-        alive.sort_by_key(|(_, own)| own.started_at);
+        alive.sort_by_key(|(_, container)| container.started_at);
         let newest = alive.pop();
-        self.server = newest.as_ref().map(|(at, own)| (*at, own.id.clone(), own.started_at));
-        if let Some((at, _)) = newest.filter(|(_, own)| own.status == ContainerStatus::Running) {
+        self.server = newest
+            .as_ref()
+            .map(|(at, container)| (*at, container.id.clone(), container.started_at));
+        if let Some((at, _)) =
+            newest.filter(|(_, container)| container.status == ContainerStatus::Running)
+        {
             self.write_as_server(&hosts[at], now);
         }
 
         // A server that has outlived its failover adds to the loss.
-        for (at, _) in alive.iter().filter(|(_, own)| own.status == ContainerStatus::Running) {
+        for (at, _) in
+            alive.iter().filter(|(_, container)| container.status == ContainerStatus::Running)
+        {
             let write = hosts[*at].write(now);
             if let Some(loss) = self.losses.last_mut() {
                 loss.acknowledged = write;

@@ -56,8 +56,8 @@ impl FailoverRun {
             self.site.cluster.host(*at).engine().set_disk_fault(fault);
         }
 
-        let is_reported = |own: &Self| {
-            let state = own.site.state();
+        let is_reported = |run: &Self| {
+            let state = run.site.state();
             let mut nodes = others.iter().filter_map(|at| state.node_named(&host_name(*at)));
             nodes.all(|node| node.disk_fault() == fault)
         };

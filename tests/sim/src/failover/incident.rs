@@ -231,7 +231,7 @@ impl FailoverRun {
         self.switch_off_for(at, time).await;
 
         self.site.switch_on(at).await;
-        self.wait_until(|own| own.site.is_whole()).await;
+        self.wait_until(|run| run.site.is_whole()).await;
         self.site.client().start(&shop).await.expect("the cluster is whole");
     }
 

@@ -115,7 +115,7 @@ impl FailoverRun {
             _directory: directory,
         };
         run.note(format_args!("restart: {restart}, data: {data}"));
-        run.wait_until(|own| own.site.is_whole()).await;
+        run.wait_until(|run| run.site.is_whole()).await;
         let files = Apply { jaco, compose, ..Apply::default() };
         run.site.client().apply(files).await.expect("the cluster is whole");
         run
@@ -193,9 +193,11 @@ impl FailoverRun {
     fn check_report(&self, loss: Loss, is_fenced: bool) -> Checked {
         let state = self.site.state();
         let failovers = state.transfers().filter(|transfer| transfer.operation.is_failover());
-        let last = failovers.filter(|own| own.has_succeeded()).max_by_key(|own| own.started_at);
+        let last = failovers
+            .filter(|transfer| transfer.has_succeeded())
+            .max_by_key(|transfer| transfer.started_at);
 
-        let report = last.and_then(|own| own.reason.as_deref()).unwrap_or_default();
+        let report = last.and_then(|transfer| transfer.reason.as_deref()).unwrap_or_default();
         let reported =
             report.split_once("up to ").and_then(|(_, rest)| rest.split_once(" of writes"));
         let reported = reported.and_then(|(span, _)| span.parse::<Span>().ok()).unwrap_or_default();
@@ -210,7 +212,7 @@ impl FailoverRun {
 
         let kept = last
             .and_then(|failover| state.copy(&failover.previous_data()))
-            .filter(|own| own.role == CopyRole::Diverged);
+            .filter(|copy| copy.role == CopyRole::Diverged);
         let directory = kept.map(|copy| self.site.locate_copy(&copy.node, &copy.id).join(VOLUME));
         if directory.is_none_or(|directory| read_last_write(&directory) != loss.acknowledged) {
             let what = format!("no diverged copy has {loss:?}");
@@ -222,21 +224,21 @@ impl FailoverRun {
     /// Waits until the database runs, and all hosts are back. If it `needs_copy`, it must also be
     /// able to fail over.
     async fn settle(&mut self, needs_copy: bool) -> Checked {
-        let is_settled = |own: &Self| {
-            let state = own.site.state();
+        let is_settled = |run: &Self| {
+            let state = run.site.state();
             let has_copy = state.copies().any(|copy| {
                 let StandbyStatus { writers, fence_delay, is_suspended } = copy.standby;
                 let is_ready =
                     writers == WriterStatus::Running && fence_delay.is_some() && !is_suspended;
-                let directory = own.site.locate_copy(&copy.node, &copy.id).join(VOLUME);
+                let directory = run.site.locate_copy(&copy.node, &copy.id).join(VOLUME);
                 copy.role == CopyRole::Standing
                     && is_ready
                     && copy.error.is_none()
                     && !read_last_write(&directory).is_zero()
             });
 
-            own.database.history().server.is_some()
-                && own.site.is_whole()
+            run.database.history().server.is_some()
+                && run.site.is_whole()
                 && state.replicas().all(|replica| replica.is_running())
                 && state.transfers().all(|transfer| transfer.has_ended())
                 && (has_copy || !needs_copy)
@@ -249,8 +251,12 @@ impl FailoverRun {
         let what = format!(
             "{:?}\n{:?}\n{:?}",
             Vec::from_iter(state.replicas().map(|replica| &replica.observed)),
-            Vec::from_iter(state.transfers().map(|own| (own.kind(), own.phase, &own.reason))),
-            Vec::from_iter(state.copies().map(|own| (own.role, own.standby, &own.error))),
+            Vec::from_iter(state.transfers().map(|transfer| (
+                transfer.kind(),
+                transfer.phase,
+                &transfer.reason
+            ))),
+            Vec::from_iter(state.copies().map(|copy| (copy.role, copy.standby, &copy.error))),
         );
         Err(Violation { invariant: "the database comes back", what })
     }

@@ -64,6 +64,10 @@ fn list_changed_records(old: &State, new: &State) -> Vec<String> {
     ids.extend((old.wrong_clocks != new.wrong_clocks).then(|| "the clocks".to_owned()));
     // A time without a leader is recorded only after its end.
     let closed = new.closed.iter().filter(|problem| !old.closed.contains(problem));
-    ids.extend(closed.filter(|own| !old.open.contains_key(&own.id)).map(|own| own.id.clone()));
+    ids.extend(
+        closed
+            .filter(|problem| !old.open.contains_key(&problem.id))
+            .map(|problem| problem.id.clone()),
+    );
     ids
 }

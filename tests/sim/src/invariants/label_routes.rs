@@ -51,7 +51,8 @@ fn check(state: &State, now: Timestamp) -> Result<(), Broken> {
     let is_outdated = is_running && current != Some(user.as_str());
 
     let symptoms = find_symptoms(state, now);
-    let is_reported = symptoms.iter().any(|own| own.problem.kind == ProblemKind::RoutesOutdated);
+    let is_reported =
+        symptoms.iter().any(|symptom| symptom.problem.kind == ProblemKind::RoutesOutdated);
     if is_reported == is_outdated {
         return Ok(());
     }

@@ -85,8 +85,8 @@ impl WriteLedger {
     /// Returns whether the data that ends with `last` contains a write.
     pub(super) fn descends_from(&self, last: Write, write: Write) -> bool {
         let mut chain =
-            std::iter::successors(Some(last), |own| self.predecessors.get(own).copied());
-        chain.any(|own| own == write)
+            std::iter::successors(Some(last), |earlier| self.predecessors.get(earlier).copied());
+        chain.any(|earlier| earlier == write)
     }
 
     /// Checks a promotion of data that ends with `last`, and that was set aside at a time. If the

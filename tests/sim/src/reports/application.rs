@@ -115,7 +115,7 @@ impl Application {
 
     pub(super) fn list_containers(&self, service: &str) -> Vec<ShopContainer> {
         let mut containers = list_containers(&self.engines);
-        containers.retain(|own| own.service == service);
+        containers.retain(|container| container.service == service);
         containers
     }
 }
@@ -137,7 +137,8 @@ fn list_containers(engines: &[FakeRuntime]) -> Vec<ShopContainer> {
 
 impl Truth {
     fn find_defect(&self, container: &ShopContainer) -> Option<Defect> {
-        let of_release = container.release.as_ref().and_then(|own| self.bad_releases.get(own));
+        let of_release =
+            container.release.as_ref().and_then(|release| self.bad_releases.get(release));
         let defect = self.defects.get(container.service.as_str()).or(of_release).copied();
         let is_hung = self.hung.contains(&(container.host, container.seen.id.clone()));
         defect.or(is_hung.then_some(Defect::Unhealthy))
@@ -149,7 +150,7 @@ impl Truth {
             self.play_container(container, &engines[container.host]);
         }
 
-        containers.retain(|own| !self.unreachable.contains(&own.host));
+        containers.retain(|container| !self.unreachable.contains(&container.host));
         let hosts = Vec::from_iter((0..engines.len()).filter(|at| !self.unreachable.contains(at)));
         let ingress = *hosts.choose(rng).expect("a host is left");
         let is_served = self.send_request(ingress, &containers, rng);
@@ -185,13 +186,15 @@ impl Truth {
         reachable: &[ShopContainer],
         rng: &mut StdRng,
     ) -> bool {
-        let works = |own: &ShopContainer| self.find_defect(own).is_none();
-        let has_database = reachable.iter().any(|own| own.service == "db" && works(own));
+        let works = |container: &ShopContainer| self.find_defect(container).is_none();
+        let has_database =
+            reachable.iter().any(|container| container.service == "db" && works(container));
 
         // Like the real ingress, it takes an unhealthy replica as its last resort.
         let list_web = |health| {
-            let is_wanted =
-                |own: &&ShopContainer| own.service == "web" && own.seen.health == health;
+            let is_wanted = |container: &&ShopContainer| {
+                container.service == "web" && container.seen.health == health
+            };
             Vec::from_iter(reachable.iter().filter(is_wanted))
         };
         let mut candidates = list_web(Health::Healthy);

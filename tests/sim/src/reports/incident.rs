@@ -144,10 +144,9 @@ impl ReportsRun {
             }
             Incident::Hang => {
                 let containers = self.application.list_containers("web");
-                self.application
-                    .truth()
-                    .hung
-                    .extend(containers.into_iter().map(|own| (own.host, own.seen.id)));
+                self.application.truth().hung.extend(
+                    containers.into_iter().map(|container| (container.host, container.seen.id)),
+                );
             }
             Incident::BadRelease(defect) => {
                 self.application.truth().bad_releases.insert("bad".to_owned(), defect);

@@ -67,7 +67,8 @@ impl Judge {
         self.messages.extend(announced.difference(&earlier).cloned());
         let is_lasting = |since: Instant| since.elapsed() >= DETECTION_TIME;
 
-        if down_since.is_some_and(is_lasting) && !failing.iter().any(|own| own.is_critical) {
+        if down_since.is_some_and(is_lasting) && !failing.iter().any(|problem| problem.is_critical)
+        {
             return broken(
                 "what is down for a minute has a problem",
                 format!("it lists {failing:?}"),

@@ -152,7 +152,7 @@ impl ReportsRun {
     }
 
     async fn set_up(&mut self) -> Checked {
-        self.wait_until("a whole cluster", |own| own.site.is_whole()).await?;
+        self.wait_until("a whole cluster", |run| run.site.is_whole()).await?;
         let client = self.client();
         let key = RecoveryKey::generate().recipient().to_string();
         client.set_setting("recovery_key", &key).await.expect("the cluster is whole");
@@ -193,8 +193,8 @@ impl ReportsRun {
     pub async fn check_incident(&mut self, incident: Incident, futile: Option<Work>) -> Checked {
         // A move to the node with the backups warns that nothing would survive its loss.
         let volumes = self.site.state().assess_volumes();
-        let is_exposed = |own: &VolumeExposure| {
-            own.volume.id == VOLUME && own.if_node_lost == ExpectedLoss::Everything
+        let is_exposed = |exposed: &VolumeExposure| {
+            exposed.volume.id == VOLUME && exposed.if_node_lost == ExpectedLoss::Everything
         };
         if volumes.iter().any(is_exposed) {
             self.check_work(Work::Backup).await?;
@@ -206,14 +206,14 @@ impl ReportsRun {
         self.begin(incident).await;
         if incident == Incident::FailingRuns {
             // Nothing is wrong until the next run.
-            let has_failed = |own: &Self| {
-                own.site.state().replicas().any(|run| run.observed.exit_code == Some(1))
+            let has_failed = |scene: &Self| {
+                scene.site.state().replicas().any(|run| run.observed.exit_code == Some(1))
             };
             self.wait_until("a failed run", has_failed).await?;
         }
 
         self.judge.enter(Phase::Failing);
-        self.wait_until("a problem", |own| !own.failing.is_empty()).await?;
+        self.wait_until("a problem", |run| !run.failing.is_empty()).await?;
         let before_work = MESSAGE_TIME.mul_f64(self.rng.random_range(0.1..1.0));
         self.pass(before_work).await?;
         self.check_cause(incident)?;
@@ -232,7 +232,9 @@ impl ReportsRun {
 
     fn check_cause(&self, incident: Incident) -> Checked {
         let words = incident.describe_cause();
-        let is_true = |own: &ClusterProblem| own.title.contains(words) || own.cause.contains(words);
+        let is_true = |problem: &ClusterProblem| {
+            problem.title.contains(words) || problem.cause.contains(words)
+        };
         if self.failing.iter().any(is_true) {
             return Ok(());
         }
@@ -293,7 +295,7 @@ impl ReportsRun {
             && state.nodes().all(|node| node.status == NodeStatus::Ready)
             && state
                 .deployments()
-                .all(|row| row.rollout.as_ref().is_none_or(|own| !is_rolling(&own.phase)))
+                .all(|row| row.rollout.as_ref().is_none_or(|rollout| !is_rolling(&rollout.phase)))
             && services().count() == self.project.replicas as usize + 1
             && services().all(|replica| replica.is_running())
             && state.transfers().all(|transfer| transfer.has_ended())
@@ -333,9 +335,9 @@ impl ReportsRun {
         }
 
         let describe = |all: &[ClusterProblem]| {
-            Vec::from_iter(
-                all.iter().map(|own| format!("{} ({}) {:?}", own.title, own.cause, own.effects)),
-            )
+            Vec::from_iter(all.iter().map(|problem| {
+                format!("{} ({}) {:?}", problem.title, problem.cause, problem.effects)
+            }))
         };
         if describe(&failing) != describe(&self.failing) {
             self.note(format_args!("  listed: {:?}", describe(&failing)));

@@ -20,8 +20,10 @@ impl ReportsRun {
         problems: &[ClusterProblem],
     ) -> Result<bool, Violation> {
         let mut remedies = problems.iter().flat_map(|problem| &problem.remedies);
-        let is_new = |remedy: &&Remedy| self.tried.iter().all(|own| own.action != remedy.action);
-        let Some(remedy) = remedies.find(|own| !own.action.is_inspection() && is_new(own)) else {
+        let is_new =
+            |remedy: &&Remedy| self.tried.iter().all(|tried| tried.action != remedy.action);
+        let Some(remedy) = remedies.find(|remedy| !remedy.action.is_inspection() && is_new(remedy))
+        else {
             return Ok(false);
         };
 
@@ -87,7 +89,7 @@ impl ReportsRun {
 
         // A release that the operator has asked to undo is the only one that may be missing.
         let has_rolled_back =
-            self.tried.iter().any(|own| matches!(own.action, Action::Rollback { .. }));
+            self.tried.iter().any(|tried| matches!(tried.action, Action::Rollback { .. }));
         let oldest = self.last_good - u32::from(has_rolled_back && self.is_release_suspect);
         for container in self.application.list_containers("web") {
             let release = container.release.and_then(|text| text.parse::<u32>().ok());

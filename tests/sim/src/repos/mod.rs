@@ -207,7 +207,7 @@ impl RepoRun {
         let is_reported = || {
             let statuses = git.forge.list_statuses().into_iter();
             let last: BTreeMap<_, _> =
-                statuses.map(|own| ((own.commit, own.context), own.state)).collect();
+                statuses.map(|status| ((status.commit, status.context), status.state)).collect();
             self.releases.iter().all(|(name, commits)| {
                 let find = |id: &String| last.get(&(id.clone(), format!("jaco/infra/{name}")));
                 commits.iter().all(|id| find(id) == Some(&CommitState::Success))

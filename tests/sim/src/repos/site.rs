@@ -82,7 +82,10 @@ impl RepoSite {
         let state = self.site.state();
         let busy = [StackState::Queued, StackState::Building, StackState::Deploying];
         self.list_stacks().iter().all(|stack| !busy.contains(&stack.state))
-            && state.deployments().flat_map(|row| &row.rollout).all(|own| own.ended_at.is_some())
+            && state
+                .deployments()
+                .flat_map(|row| &row.rollout)
+                .all(|rollout| rollout.ended_at.is_some())
     }
 
     /// Returns the status of the stacks.
@@ -103,16 +106,18 @@ impl RepoSite {
     pub fn list_applied(&self, deployment: &str) -> Vec<String> {
         let state = self.site.state();
         let name = named(deployment);
-        let applies =
-            state.stored_revisions(&name).filter(|own| own.origin == RevisionOrigin::Apply);
+        let applies = state
+            .stored_revisions(&name)
+            .filter(|revision| revision.origin == RevisionOrigin::Apply);
         applies.filter_map(|revision| Some(revision.commit.clone()?.id)).collect()
     }
 
     /// Lists the open problems of repositories.
     pub async fn list_problems(&self) -> Vec<ClusterProblem> {
         let mut problems = self.site.client().problems().await.expect("a node responds");
-        problems.retain(|own| {
-            own.kind == ProblemKind::Repository && own.recovered_at.or(own.ended_at).is_none()
+        problems.retain(|problem| {
+            problem.kind == ProblemKind::Repository
+                && problem.recovered_at.or(problem.ended_at).is_none()
         });
         problems
     }

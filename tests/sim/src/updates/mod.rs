@@ -107,14 +107,14 @@ impl UpdateRun {
 
         let options = UpdateOptions::new().with_service(service.parse::<ServiceName>().ok());
         let started = self.shop.site.client().update_images(&name, &options).await;
-        self.require(started.is_ok_and(|own| own.revision.is_some()), "an update starts")?;
+        self.require(started.is_ok_and(|update| update.revision.is_some()), "an update starts")?;
         self.interfere().await?;
 
         if self.shop.last_good_row.is_some() {
             self.follow_advice().await?;
             let again = self.shop.site.client().update_images(&name, &options).await;
             self.require(
-                again.is_ok_and(|own| own.revision.is_none()),
+                again.is_ok_and(|update| update.revision.is_none()),
                 "a failed build is skipped",
             )?;
         } else if !self.shop.runs(service, &digest) {
@@ -135,15 +135,21 @@ impl UpdateRun {
         for attempt in 0..MAX_ATTEMPTS {
             let problems = self.shop.list_problems().await;
             let mut remedies = problems.iter().flat_map(|problem| &problem.remedies);
-            let is_advised =
-                remedies.any(|own| matches!(own.action, OperatorAction::RollbackWithData { .. }));
-            self.note(&format!("{:?}", Vec::from_iter(problems.iter().map(|own| &own.title))));
+            let is_advised = remedies
+                .any(|remedy| matches!(remedy.action, OperatorAction::RollbackWithData { .. }));
+            self.note(&format!(
+                "{:?}",
+                Vec::from_iter(problems.iter().map(|problem| &problem.title))
+            ));
             self.require(is_advised, "the operator is advised to restore the data")?;
 
             let client = self.shop.site.client();
             let result =
                 client.rollback_with_data(&self.shop.shop, &DataRollbackOptions::new()).await;
-            self.note(&format!("roll back: {:?}", result.as_ref().map(|own| own.restored)));
+            self.note(&format!(
+                "roll back: {:?}",
+                result.as_ref().map(|rollback| rollback.restored)
+            ));
             self.require(result.is_ok(), "the advice is accepted")?;
             if attempt == 0 {
                 self.interfere().await?;
@@ -199,7 +205,7 @@ impl UpdateRun {
             self.shop.site.set_isolated(at, false);
             self.shop.site.switch_on(at).await;
         }
-        self.shop.wait_until(|own| own.site.is_whole()).await;
+        self.shop.wait_until(|shop| shop.site.is_whole()).await;
         self.shop.site.client().start(&name).await.expect("the cluster is whole");
         self.settle().await
     }

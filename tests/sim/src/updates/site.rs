@@ -72,7 +72,7 @@ impl UpdateSite {
         for image in [DATABASE, APPLICATION, FILES] {
             own.publish(image);
         }
-        own.wait_until(|own| own.site.is_whole()).await;
+        own.wait_until(|shop| shop.site.is_whole()).await;
         own.apply(&describe_shop(), jaco).await.expect("the shop is valid");
         assert!(own.wait_until(Self::is_healthy).await, "the shop starts");
         own.pass(Duration::from_secs(3)).await;
@@ -117,7 +117,8 @@ impl UpdateSite {
         let mut found = Vec::new();
         for at in self.site.hosts() {
             for container in self.site.cluster.host(at).engine().containers() {
-                let has = |key, value| container.labels.get(key).is_some_and(|own| own == value);
+                let has =
+                    |key, value| container.labels.get(key).is_some_and(|label| label == value);
                 if container.status == ContainerStatus::Running
                     && has(label::DEPLOYMENT, "shop")
                     && has(label::SERVICE, service)
@@ -132,7 +133,8 @@ impl UpdateSite {
     /// Returns whether a service runs, and only with this digest.
     pub fn runs(&self, service: &str, digest: &str) -> bool {
         let containers = self.list_containers(service);
-        !containers.is_empty() && containers.iter().all(|own| self.has_digest(own, digest))
+        !containers.is_empty()
+            && containers.iter().all(|container| self.has_digest(container, digest))
     }
 
     fn has_digest(&self, (at, container): &(usize, Container), digest: &str) -> bool {
@@ -170,7 +172,9 @@ impl UpdateSite {
             self.list_containers("worker"),
         ]
         .concat();
-        crashing.retain(|own| self.harmful.iter().any(|digest| self.has_digest(own, digest)));
+        crashing.retain(|container| {
+            self.harmful.iter().any(|digest| self.has_digest(container, digest))
+        });
         if !crashing.is_empty() {
             self.last_good_row.get_or_insert(self.last_row);
             fs::write(&file, DAMAGE).expect("the volume exists");
@@ -228,7 +232,7 @@ impl UpdateSite {
             && state.replicas().all(|replica| replica.intent == Intent::Run)
             && self.locate_rows("db").is_some()
             && summary::deployment(&state, &self.shop)
-                .is_some_and(|own| own.state == DeploymentState::Active)
+                .is_some_and(|status| status.state == DeploymentState::Active)
     }
 
     /// Describes the images and the safety points of the shop.
@@ -240,12 +244,15 @@ impl UpdateSite {
     pub fn explain(&self) -> String {
         let state = self.site.state();
         let record = state.updates(&self.shop);
-        let status = summary::deployment(&state, &self.shop).map(|own| (own.reason, own.rollout));
-        let replicas = state.replicas().map(|own| summary::replica(&state, own));
-        let replicas =
-            Vec::from_iter(replicas.map(|own| (own.id.to_string(), own.state, own.reason)));
-        let transfers =
-            Vec::from_iter(state.transfers().map(|own| (own.kind(), own.phase, &own.reason)));
+        let status =
+            summary::deployment(&state, &self.shop).map(|status| (status.reason, status.rollout));
+        let replicas = state.replicas().map(|row| summary::replica(&state, row));
+        let replicas = Vec::from_iter(
+            replicas.map(|replica| (replica.id.to_string(), replica.state, replica.reason)),
+        );
+        let transfers = Vec::from_iter(
+            state.transfers().map(|transfer| (transfer.kind(), transfer.phase, &transfer.reason)),
+        );
         format!(
             "{status:?}\n{replicas:?}\n{transfers:?}\n{:?} {:?}",
             record.pending, record.rollback

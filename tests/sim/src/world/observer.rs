@@ -143,7 +143,7 @@ impl EngineObserver {
         let caught_up = member.as_ref().map(|m| m.raft.status().borrow().caught_up);
         let uptime = seen.started_at.get(host).map(Instant::elapsed).unwrap_or_default();
         let restarts_service =
-            member.as_ref().is_some_and(|own| seen.restarts_service(host, own, act));
+            member.as_ref().is_some_and(|member| seen.restarts_service(host, member, act));
         let member = member.map(|m| m.id);
         let copies = match act {
             Act::Start(id) if done => seen.copies_of(host, id),
@@ -182,8 +182,9 @@ impl ObserverState {
     fn restarts_service(&self, host: &str, membership: &Membership, act: &Act) -> bool {
         let (Act::Start(id) | Act::Stop(id)) = act else { return false };
         let containers = self.engines.get(host).map(FakeRuntime::containers).unwrap_or_default();
-        let container = containers.iter().find(|own| own.id == *id);
-        let Some(name) = container.and_then(|own| own.labels.get(label::REPLICA)) else {
+        let container = containers.iter().find(|container| container.id == *id);
+        let Some(name) = container.and_then(|container| container.labels.get(label::REPLICA))
+        else {
             return false;
         };
 
@@ -194,7 +195,7 @@ impl ObserverState {
             // A sidecar restarts after its main container.
             (matches!(act, Act::Start(_)) || replica.beside.is_some())
                 && replica.tick.is_none()
-                && service.is_some_and(|own| !own.schedule.never_runs_twice())
+                && service.is_some_and(|planned| !planned.schedule.never_runs_twice())
         })
     }
 

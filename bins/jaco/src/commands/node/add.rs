@@ -71,7 +71,7 @@ pub async fn run(
         let previous = hosts.last().map(|host| &host.shell);
         let shell = RootShell::open(destination, previous, out).await?;
         let host = CheckedHost::check(shell, &args.setup, &packages, peer, out).await?;
-        if host.cluster.as_ref().is_some_and(|own| *own != cluster.ca_fingerprint) {
+        if host.cluster.as_ref().is_some_and(|fingerprint| *fingerprint != cluster.ca_fingerprint) {
             return Err(host.shell.refuse(
                 "it belongs to another cluster",
                 "run `jaco node remove` in that cluster first",

@@ -100,7 +100,7 @@ fn forget_server(context: &str, hosts: &[String], env: &Environment) -> Result<(
     let Some(saved) = all.contexts.get_mut(context) else { return Ok(()) };
     let is_removed = |server: &String| {
         SshDestination::from_server(server)
-            .is_some_and(|to| hosts.iter().any(|own| own == to.host()))
+            .is_some_and(|to| hosts.iter().any(|host| host == to.host()))
     };
 
     if saved.servers.iter().any(is_removed) && !saved.servers.iter().all(is_removed) {

@@ -48,10 +48,11 @@ pub(super) async fn warn_about_volumes(
             [] => "not in use".to_owned(),
             users => format!("used by {}", users.join(", ")),
         };
-        let is_same =
-            |own: &&VolumeExposure| own.volume.id == volume.id && own.node.as_ref() == Some(node);
-        let loss = exposure.volumes.iter().find(is_same).map(|own| {
-            format!("; without {node}, {} is lost", describe_loss(&own.if_node_lost, out.now()))
+        let is_same = |exposed: &&VolumeExposure| {
+            exposed.volume.id == volume.id && exposed.node.as_ref() == Some(node)
+        };
+        let loss = exposure.volumes.iter().find(is_same).map(|exposed| {
+            format!("; without {node}, {} is lost", describe_loss(&exposed.if_node_lost, out.now()))
         });
         let loss = loss.unwrap_or_default();
         let _ = writeln!(text, "  {}{size}, {users}{loss}", one_line(&volume.id));
@@ -82,7 +83,7 @@ pub(super) async fn warn_about_trash(node: &NodeName, client: &Client, out: &Out
     let trash = list_or_warn(&format!("the trash of {node}"), client.trash(), out).await;
 
     let own = trash.iter().filter(|copy| copy.node == *node);
-    let volumes = BTreeSet::from_iter(own.flat_map(|copy| &copy.volumes).map(|own| &*own.id));
+    let volumes = BTreeSet::from_iter(own.flat_map(|copy| &copy.volumes).map(|volume| &*volume.id));
     if !volumes.is_empty() {
         out.warn(&format!(
             "the trash of {node} has {}, which cannot be undeleted once {node} is removed; \

@@ -27,7 +27,8 @@ pub(super) async fn run(
     for drill in queued {
         ended.push(follow(drill, client, out).await?);
     }
-    let results = || ended.iter().filter_map(|own| Some((&own.deployment, own.result.as_ref()?)));
+    let results =
+        || ended.iter().filter_map(|drill| Some((&drill.deployment, drill.result.as_ref()?)));
 
     out.result(&ended, |out| {
         results().try_for_each(|(name, result)| out.line(&describe(name, result, out)))

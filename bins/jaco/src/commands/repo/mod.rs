@@ -144,7 +144,7 @@ async fn configure(
     let known = client.repos().await?;
     let configured = send(options).await?;
     let repo = &configured.repo;
-    let previous = known.iter().find(|own| own.name == repo.name);
+    let previous = known.iter().find(|stored| stored.name == repo.name);
     if let Some(previous) = previous {
         warn_about_removed_variables(previous, repo, out);
     }
@@ -182,8 +182,8 @@ async fn configure(
 
 fn warn_about_removed_variables(previous: &RepoStatus, repo: &RepoStatus, out: &Output) {
     for option in ["env-file", "preview-env-file"] {
-        let [old, new] = [previous, repo].map(|own| {
-            let names = own.options.get(option).into_iter();
+        let [old, new] = [previous, repo].map(|version| {
+            let names = version.options.get(option).into_iter();
             names.flat_map(|all| all.split(',').map(str::trim)).collect::<BTreeSet<_>>()
         });
         let removed = units::join(old.difference(&new));

@@ -85,7 +85,8 @@ impl BackupRound {
         client: &Client,
         out: &Output,
     ) {
-        for own in volumes.iter().filter(|own| scope.includes(own) && own.limit.is_none()) {
+        for own in volumes.iter().filter(|volume| scope.includes(volume) && volume.limit.is_none())
+        {
             let id = &own.volume.id;
             if self.covers(id) {
                 continue;
@@ -117,7 +118,8 @@ impl BackupRound {
         client: &Client,
         out: &Output,
     ) -> Result<(), Error> {
-        let open: Vec<_> = self.transfers.extract_if(.., |own| !own.has_succeeded()).collect();
+        let open: Vec<_> =
+            self.transfers.extract_if(.., |transfer| !transfer.has_succeeded()).collect();
         for transfer in open {
             self.follow(transfer, limit, client, out).await?;
         }

@@ -84,7 +84,7 @@ pub(super) async fn back_up(
 
     if let Ok(exposure) = client.exposure().await
         && let Ok(target) = project.resolve::<Target>(name, client).await
-        && exposure.volumes.iter().any(|own| BackupScope::Of(target.clone()).includes(own))
+        && exposure.volumes.iter().any(|volume| BackupScope::Of(target.clone()).includes(volume))
     {
         return back_up_all(&exposure.volumes, target, wait, client, out).await;
     }
@@ -99,7 +99,7 @@ async fn back_up_all(
     out: &mut Output,
 ) -> Result<(), Error> {
     let scope = BackupScope::Of(target.clone());
-    let own: Vec<_> = volumes.iter().filter(|own| scope.includes(own)).collect();
+    let own: Vec<_> = volumes.iter().filter(|volume| scope.includes(volume)).collect();
     for exposure in &own {
         if let Some(limit) = exposure.limit {
             out.warn(&format!("{} is left out, because {}", exposure.volume.id, limit.explain()));

@@ -109,7 +109,8 @@ fn list_awaited<'a>(
     replicas: impl Iterator<Item = &'a ReplicaStatus>,
     transfer: &VolumeTransfer,
 ) -> Vec<&'a ReplicaStatus> {
-    let name_service = |own: &ReplicaStatus| format!("{}/{}", own.id.deployment, own.id.service);
+    let name_service =
+        |status: &ReplicaStatus| format!("{}/{}", status.id.deployment, status.id.service);
     let affected = replicas.filter(|replica| {
         let is_scheduled_run = replica.tick.is_some();
         !is_scheduled_run && transfer.services.contains(&name_service(replica))
@@ -119,12 +120,14 @@ fn list_awaited<'a>(
 
     // A replica that has waited for lost data is placed on the target only after the recovery.
     elsewhere.retain(|replica| {
-        let has_arrived = awaited.iter().any(|own| name_service(own) == name_service(replica));
+        let has_arrived =
+            awaited.iter().any(|status| name_service(status) == name_service(replica));
         transfer.kind.is_recovery() && replica.state == ReplicaState::Pending && !has_arrived
     });
     awaited.append(&mut elsewhere);
 
-    awaited.retain(|own| !matches!(own.state, ReplicaState::Running | ReplicaState::Completed));
+    awaited
+        .retain(|status| !matches!(status.state, ReplicaState::Running | ReplicaState::Completed));
     awaited
 }
 

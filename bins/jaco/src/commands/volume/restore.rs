@@ -270,7 +270,9 @@ async fn wait_for_all(
         }
         failures.dedup();
 
-        for restore in done.iter().filter(|own| !failures.contains(&own.volumes[0].deployment)) {
+        for restore in
+            done.iter().filter(|restore| !failures.contains(&restore.volumes[0].deployment))
+        {
             wait_for_services(restore, client).await?;
         }
         Ok(done)

@@ -36,7 +36,7 @@ impl<'a> Translator<'a> {
             let mut addresses = Vec::new();
             let routers = self.objects.list_routers();
             for router in
-                routers.filter(|own| own.kind == ObjectKind::Router(TraefikProtocol::Http))
+                routers.filter(|router| router.kind == ObjectKind::Router(TraefikProtocol::Http))
             {
                 // Its own translation reports the problem.
                 let Ok(rule) = self.read_rule(router) else { continue };
@@ -52,9 +52,10 @@ impl<'a> Translator<'a> {
     fn find_behind(&self, host: Option<&str>, path: &str) -> Option<RouteEntry> {
         let path = PathMatch::exactly(path.split('?').next()?);
         let addresses = self.list_public_addresses().iter();
-        let matching =
-            addresses.filter(|own| own.matcher.covers_host(host) && own.matcher.path.covers(&path));
-        let router = matching.max_by_key(|own| own.priority)?.router;
+        let matching = addresses.filter(|address| {
+            address.matcher.covers_host(host) && address.matcher.path.covers(&path)
+        });
+        let router = matching.max_by_key(|address| address.priority)?.router;
 
         // Behind a rewritten path, another page could approve everybody.
         let kind = ObjectKind::Middleware(TraefikProtocol::Http);
@@ -76,8 +77,9 @@ impl<'a> Translator<'a> {
 
         if scheme == "http" {
             let mut containers = self.containers.values();
-            let container = containers.find(|own| {
-                own.name.as_str() == host || own.draft.container_name.as_deref() == Some(host)
+            let container = containers.find(|container| {
+                container.name.as_str() == host
+                    || container.draft.container_name.as_deref() == Some(host)
             });
             let service = match (provider, host.split_once('.')) {
                 // No service of this file may pose as the one that the cluster's setting names.
@@ -86,7 +88,7 @@ impl<'a> Translator<'a> {
                 {
                     Some(format!("{deployment}/{service}"))
                 }
-                _ => container.map(|own| self.find_listener(own.name).to_owned()),
+                _ => container.map(|container| self.find_listener(container.name).to_owned()),
             };
             if let Some(service) = service {
                 return Some(json!({"service": service, "port": port, "path": path}));
@@ -182,8 +184,9 @@ impl MiddlewareChain<'_, '_> {
         }
 
         let addresses = translator.list_public_addresses().iter();
-        let own = addresses.filter(|own| own.router.origin == service.origin);
-        let mut hosts = own.filter_map(|own| own.matcher.host.as_deref()).take(MAX_LOGIN_HOSTS);
+        let own = addresses.filter(|address| address.router.origin == service.origin);
+        let mut hosts =
+            own.filter_map(|address| address.matcher.host.as_deref()).take(MAX_LOGIN_HOSTS);
         let host = hosts.find(|host| !host.starts_with('*') && has_page(Some(host)));
         let host = host.ok_or("shows a login page that no router serves")?;
         self.login_url = Some(format!("https://{host}{query}"));

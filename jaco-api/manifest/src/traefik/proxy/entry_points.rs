@@ -181,10 +181,11 @@ pub(super) fn publishes_nothing(proxy: &ServiceDraft) -> bool {
 
 /// Lists the entry points of a router that names none.
 pub(super) fn list_defaults(all: &[EntryPoint]) -> Vec<&EntryPoint> {
-    let is_default = |own: &&EntryPoint| own.options.get("asdefault").is_some_and(|v| is_true(v));
+    let is_default =
+        |point: &&EntryPoint| point.options.get("asdefault").is_some_and(|v| is_true(v));
     let chosen: Vec<_> = all.iter().filter(is_default).collect();
     if !chosen.is_empty() {
         return chosen;
     }
-    all.iter().filter(|own| own.name != INTERNAL_NAME).collect()
+    all.iter().filter(|point| point.name != INTERNAL_NAME).collect()
 }

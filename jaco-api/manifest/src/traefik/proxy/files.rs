@@ -97,7 +97,7 @@ impl ProxyFiles {
             }
         }
 
-        let targets = proxy.mounts.iter().map(|own| own.mount.target.trim_end_matches('/'));
+        let targets = proxy.mounts.iter().map(|bound| bound.mount.target.trim_end_matches('/'));
         let mut unread: BTreeSet<_> = targets.map(str::to_owned).collect();
         unread.retain(|target| !read.contains(target));
 
@@ -138,8 +138,8 @@ impl ProxyFiles {
     pub(super) fn open_all(&self, path: &str) -> Option<BTreeMap<&str, &str>> {
         let path = crate::fold::paths::resolve("/", path);
         let path = path.trim_end_matches('/');
-        let found = self.texts.iter().filter(|(own, _)| path_below(own, path).is_some());
-        let found: BTreeMap<_, _> = found.map(|(own, text)| (&**own, &**text)).collect();
+        let found = self.texts.iter().filter(|(file, _)| path_below(file, path).is_some());
+        let found: BTreeMap<_, _> = found.map(|(file, text)| (&**file, &**text)).collect();
         if found.contains_key(path) {
             return Some(found);
         }

@@ -156,8 +156,8 @@ impl ProxySettings {
             }
         }
 
-        let first = chosen.first().map_or(String::new(), |own| own.name.clone());
-        chosen.retain(|own| own.port.is_some());
+        let first = chosen.first().map_or(String::new(), |point| point.name.clone());
+        chosen.retain(|point| point.port.is_some());
         if chosen.is_empty() {
             return Err(describe_private(&first));
         }
@@ -176,7 +176,7 @@ impl ProxySettings {
             };
         }
 
-        let found = self.entry_points.iter().find(|own| own.name == name);
+        let found = self.entry_points.iter().find(|point| point.name == name);
         found
             .map(Cow::Borrowed)
             .ok_or_else(|| format!("Traefik has no entry point `{}`", cut(name)))
@@ -190,9 +190,9 @@ fn describe_private(entry_point: &str) -> Refusal {
 /// Returns whether an option changes neither who reaches a service nor which one.
 pub(in crate::traefik) fn is_harmless(option: &WrittenOption) -> bool {
     let key = option.key.to_ascii_lowercase();
-    let of_provider = split_provider(&key).map(|(_, own)| own);
+    let of_provider = split_provider(&key).map(|(_, option)| option);
     is_listed(&HARMLESS_OPTIONS, &key)
-        || of_provider.is_some_and(|own| is_listed(&HARMLESS_PROVIDER_OPTIONS, own))
+        || of_provider.is_some_and(|option| is_listed(&HARMLESS_PROVIDER_OPTIONS, option))
 }
 
 /// Splits a key such as `providers.docker.constraints`. The rest is empty for the provider itself.

@@ -49,7 +49,8 @@ pub(super) fn find(proxy: &ServiceDraft, files: &ProxyFiles) -> Result<StartOpti
 
     let flags = read_flags(&words[start..])?;
     let variables = read_variables(proxy);
-    let is_configured = flags.iter().chain(&variables).any(|own| own.section() == "entrypoints");
+    let is_configured =
+        flags.iter().chain(&variables).any(|option| option.section() == "entrypoints");
     let named = flags.iter().find(|flag| flag.section() == "configfile");
     let paths = named.map_or_else(|| FILE_PATHS.to_vec(), |flag| vec![flag.value.as_str()]);
 

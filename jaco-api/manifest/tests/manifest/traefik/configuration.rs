@@ -189,7 +189,7 @@ impl Files for Tree {
     }
 
     fn list(&self, path: &str) -> Option<Vec<String>> {
-        let below = self.0.0.keys().filter_map(|own| own.strip_prefix(path)?.strip_prefix('/'));
+        let below = self.0.0.keys().filter_map(|key| key.strip_prefix(path)?.strip_prefix('/'));
         let names: Vec<_> =
             below.filter_map(|rest| rest.split('/').next()).map(Into::into).collect();
         if names.is_empty() { None } else { Some(names) }

@@ -68,7 +68,8 @@ impl EdgeSettings {
                 next.dns_name = Some(name);
             }
             _ => {
-                let delay = value.parse::<Span>().ok().filter(|own| own.0 <= MAX_BALANCER_DELAY.0);
+                let delay =
+                    value.parse::<Span>().ok().filter(|span| span.0 <= MAX_BALANCER_DELAY.0);
                 next.load_balancer_delay =
                     delay.ok_or_else(|| refuse(Self::BALANCER_DELAY, "a duration up to 1m"))?;
             }
@@ -125,7 +126,8 @@ mod tests {
             ("load_balancer_delay", "61s", None),
         ] {
             let changed = EdgeSettings::default().with(key, value).ok();
-            let stored = changed.and_then(|own| own.entries().find(|(name, _)| *name == key));
+            let stored =
+                changed.and_then(|settings| settings.entries().find(|(name, _)| *name == key));
             assert_eq!(stored.map(|(_, text)| text).as_deref(), expected, "{value:?}");
         }
     }

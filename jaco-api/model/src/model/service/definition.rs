@@ -209,7 +209,7 @@ impl ServiceDefinition {
     #[must_use]
     pub fn has_image_for(&self, platform: &str) -> bool {
         let known = &self.image_platforms;
-        known.is_empty() || known.iter().any(|own| runs_on(own, platform))
+        known.is_empty() || known.iter().any(|built_for| runs_on(built_for, platform))
     }
 
     /// Returns whether it has one replica on every eligible node.

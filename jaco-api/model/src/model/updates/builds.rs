@@ -29,7 +29,7 @@ impl RegistryBuild {
     /// Lists the digests of its manifests that run on a platform.
     #[must_use]
     pub fn list_manifests(&self, platform: &str) -> BTreeSet<&str> {
-        let fitting = self.platforms.iter().filter(|(own, _)| runs_on(own, platform));
+        let fitting = self.platforms.iter().filter(|(built_for, _)| runs_on(built_for, platform));
         fitting.map(|(_, digest)| digest.as_str()).collect()
     }
 

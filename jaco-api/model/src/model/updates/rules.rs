@@ -95,7 +95,7 @@ impl UpdateSettings {
     /// # Errors
     /// Fails if the value does not fit the key.
     pub fn with(&self, key: &str, value: &str) -> Result<Self, InvalidSetting> {
-        let default = Self::default().entries().find(|(own, _)| *own == key);
+        let default = Self::default().entries().find(|(name, _)| *name == key);
         let Some((key, default)) = default else {
             let known = Self::KEYS.join(", ");
             return Err(InvalidSetting::Unknown { key: key.to_owned(), known });
@@ -135,7 +135,7 @@ impl UpdateSettings {
     #[must_use]
     pub fn excepts(&self, deployment: &DeploymentName, service: &ServiceName) -> bool {
         let id = format!("{deployment}/{service}");
-        self.exceptions.iter().any(|own| own == deployment.as_str() || *own == id)
+        self.exceptions.iter().any(|exception| exception == deployment.as_str() || *exception == id)
     }
 }
 

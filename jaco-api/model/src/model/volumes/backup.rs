@@ -72,7 +72,7 @@ impl VolumeBackup {
     /// Finds a volume by its id or its name.
     #[must_use]
     pub fn find_volume(&self, name: &str) -> Option<&BackedUpVolume> {
-        self.volumes.iter().find(|own| own.volume.id == name || own.volume.name == name)
+        self.volumes.iter().find(|stored| stored.volume.id == name || stored.volume.name == name)
     }
 
     /// Compares the order in which two backups were taken. A clock may have been wrong for either.

@@ -76,7 +76,7 @@ impl<'a> BackupSeries<'a> {
         let belongs = |other: &&VolumeBackup| {
             other.is_dump == member.is_dump
                 && other.is_manual == member.is_manual
-                && other.find_lineage(name).is_some_and(|own| own.is_related_to(&lineage))
+                && other.find_lineage(name).is_some_and(|theirs| theirs.is_related_to(&lineage))
         };
 
         let mut backups: Vec<_> = all.iter().filter(belongs).collect();
@@ -89,7 +89,8 @@ impl<'a> BackupSeries<'a> {
     /// They include the last one in which the volume was more than twice as large as now, because a
     /// volume that has been emptied by accident still has successful backups.
     fn select(&self, rules: &[BackupRetention], new: &'a VolumeBackup) -> BTreeSet<&'a str> {
-        let measure = |backup: &VolumeBackup| backup.find_volume(self.name).map(|own| own.bytes);
+        let measure =
+            |backup: &VolumeBackup| backup.find_volume(self.name).map(|stored| stored.bytes);
         let newest = self.backups.first().copied();
         let current = measure(new).or_else(|| measure(newest?)).unwrap_or_default();
         let mut backups = self.backups.iter().copied();
@@ -157,7 +158,8 @@ impl VolumeBackup {
     fn may_supersede(&self, old: &Self) -> bool {
         let is_spared =
             old.is_kept || (old.is_manual && self.taken_at.since(old.taken_at) < MANUAL_LIFETIME);
-        let overlaps = old.volumes.iter().any(|own| self.find_volume(&own.volume.name).is_some());
+        let overlaps =
+            old.volumes.iter().any(|stored| self.find_volume(&stored.volume.name).is_some());
         old.id != self.id && old.is_dump == self.is_dump && overlaps && !is_spared
     }
 }

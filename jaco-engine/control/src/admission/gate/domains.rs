@@ -53,7 +53,7 @@ impl DomainReservation {
             Self::Related { domain, owner } => {
                 format!("which belongs with {domain} of deployment {owner}")
             }
-            Self::Subdomains(owners) => match owners.iter().find(|own| !may_change(who, own)) {
+            Self::Subdomains(owners) => match owners.iter().find(|owner| !may_change(who, owner)) {
                 Some(owner) => format!("which includes a domain of deployment {owner}"),
                 None => "which includes domains of other deployments".to_owned(),
             },

@@ -210,7 +210,8 @@ pub(in crate::admission) fn is_protected(state: &State, port: u16) -> bool {
     let settings = state.access_settings();
     let is_of_cluster = state.nodes().any(|node| {
         let mesh = node.facts.mesh.iter().map(|mesh| mesh.endpoint);
-        mesh.chain([node.facts.api_addr, node.facts.raft_addr]).any(|own| own.port() == port)
+        mesh.chain([node.facts.api_addr, node.facts.raft_addr])
+            .any(|address| address.port() == port)
             || state.daemon_ports_of(&node.name).is_some_and(|ports| ports.contains(&port))
     });
     settings.protected_ports.iter().any(|range| range.contains(&port))

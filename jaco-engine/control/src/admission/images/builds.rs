@@ -49,7 +49,8 @@ impl NodeBuild {
     pub(super) fn is_new_to(&self, state: &State, replica: &Replica) -> bool {
         // The delivery of a missing image creates the replica again, so its revision counts.
         let revision = state.stored_revision(&replica.id.deployment, replica.revision);
-        let asked_at = revision.map_or(replica.created_at, |own| own.at.min(replica.created_at));
+        let asked_at =
+            revision.map_or(replica.created_at, |revision| revision.at.min(replica.created_at));
 
         let is_older =
             replica.starting_at.zip(self.created).is_some_and(|(start, built)| start < built);

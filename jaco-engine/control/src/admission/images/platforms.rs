@@ -14,7 +14,7 @@ use crate::admission::AdmittedManifest;
 /// Adds the platforms on which engines fall back to a listed 32-bit image.
 pub(crate) fn add_fallback_platforms(listed: &mut BTreeSet<String>) {
     for (narrow, wide) in [("linux/386", "linux/amd64"), ("linux/arm", "linux/arm64")] {
-        if listed.iter().any(|own| !own.is_empty() && runs_on(narrow, own)) {
+        if listed.iter().any(|built_for| !built_for.is_empty() && runs_on(narrow, built_for)) {
             listed.insert(wide.to_owned());
         }
     }

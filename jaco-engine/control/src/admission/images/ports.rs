@@ -217,7 +217,10 @@ impl AdmittedManifest {
             let runnable = state.servers().filter(|node| {
                 let platform = &node.facts.platform;
                 schedule.has_image_for(platform)
-                    && container.platform.as_ref().is_none_or(|own| runs_on(own, platform))
+                    && container
+                        .platform
+                        .as_ref()
+                        .is_none_or(|built_for| runs_on(built_for, platform))
             });
             images.entry(&container.image).or_insert_with(|| RouteImage {
                 reference: container.image.clone(),

@@ -146,13 +146,14 @@ impl AdmittedManifest {
         let images = images.filter(|image| !(self.is_unattended() && known.contains_key(image)));
         let with_use = images.map(|image| {
             let references = known.get(&image).cloned().unwrap_or_default();
-            let digests = references.iter().filter_map(|own| Some(own.split_once('@')?.1));
+            let digests =
+                references.iter().filter_map(|reference| Some(reference.split_once('@')?.1));
             let tag_use = TagUse {
                 digests: digests.map(str::to_owned).collect(),
                 without_digest: references.contains(&image.name),
                 has_pinned_build: references
                     .iter()
-                    .any(|own| *own != image.name && !own.contains('@')),
+                    .any(|reference| *reference != image.name && !reference.contains('@')),
             };
             (image, tag_use)
         });

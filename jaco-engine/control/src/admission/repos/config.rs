@@ -163,7 +163,8 @@ impl RepoConfig {
         let matcher = compile_globs(globs)?;
 
         // As in a shell, `*` does not match the directory itself.
-        let includes_root = globs.is_empty() || globs.iter().any(|own| own == "." || own == "**");
+        let includes_root =
+            globs.is_empty() || globs.iter().any(|glob| glob == "." || glob == "**");
         Ok(move |path: &str| if path == "." { includes_root } else { matcher.is_match(path) })
     }
 }

@@ -72,7 +72,7 @@ pub(crate) fn refuse_previewed_branch(
     branch: &str,
 ) -> Result<(), ApiError> {
     let of_branch =
-        repo.applied.iter().filter(|(_, own)| own.key.preview.as_deref() == Some(branch));
+        repo.applied.iter().filter(|(_, applied)| applied.key.preview.as_deref() == Some(branch));
     let mut previews = Vec::from_iter(of_branch.map(|(name, _)| name));
     previews.retain(|name| state.find_intervention(repo, name) != Some(Intervention::Deleted));
     if previews.is_empty() || repo.settings.previews.is_empty() {

@@ -71,7 +71,7 @@ impl RepoConfig {
         let branch = trim(options.branch);
         replace(
             &mut settings.branch,
-            branch.map(|own| own.trim_start_matches("refs/heads/").into()),
+            branch.map(|branch| branch.trim_start_matches("refs/heads/").into()),
         );
         replace(&mut settings.paths, read_globs(options.paths)?);
         replace(&mut settings.username, trim(options.username));
@@ -85,7 +85,10 @@ impl RepoConfig {
         replace(&mut settings.preview_paths, read_globs(options.preview_paths)?);
         replace(&mut settings.preview_data, options.preview_data);
         replace(&mut settings.preview_secrets, options.preview_secrets);
-        replace(&mut settings.forge, options.forge.map(|own| parse("forge", &own)).transpose()?);
+        replace(
+            &mut settings.forge,
+            options.forge.map(|forge| parse("forge", &forge)).transpose()?,
+        );
 
         replace(&mut secrets.token, trim(options.token));
         replace(&mut secrets.sops_key, trim(options.sops_key));
@@ -142,7 +145,7 @@ impl RepoConfig {
                 "use HTTPS or SSH, or pass `--insecure`",
             );
         }
-        if [&secrets.token, &settings.username].iter().any(|own| own.contains(char::is_control)) {
+        if [&secrets.token, &settings.username].iter().any(|text| text.contains(char::is_control)) {
             return refuse("the token or the user has several lines", "pass only the token");
         }
         if settings.branch.contains(|c: char| c.is_control() || " ~^:?*[\\".contains(c)) {
@@ -154,7 +157,7 @@ impl RepoConfig {
 
         let mut certificates = CertificateDer::pem_slice_iter(settings.ca_pem.as_bytes());
         let is_certificate =
-            certificates.any(|own| own.is_ok()) && !settings.ca_pem.contains("PRIVATE");
+            certificates.any(|parsed| parsed.is_ok()) && !settings.ca_pem.contains("PRIVATE");
         if !settings.ca_pem.is_empty() && !is_certificate {
             return refuse("the CA file must contain only certificates", "use the PEM format");
         }

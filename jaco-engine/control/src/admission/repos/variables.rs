@@ -57,7 +57,8 @@ fn list_values<'a>(
 ) -> BTreeMap<&'a str, String> {
     let Some((_, container)) = document.services.get(service) else { return BTreeMap::new() };
     let variables = container.environment.iter();
-    let variables = variables.map(|(name, own)| (name.as_str(), own.clone().unwrap_or_default()));
+    let variables =
+        variables.map(|(name, value)| (name.as_str(), value.clone().unwrap_or_default()));
     let command = container.command.as_ref().map(|words| ("the command", words.join(" ")));
     variables.chain(command).collect()
 }

@@ -164,7 +164,7 @@ pub(super) fn list_writers<'a>(state: &'a State, data: &str, node: NodeId) -> Ve
         let can_wait = is_local && state.task(&replica.id).is_none();
         is_reachable
             && if can_wait { is_up(replica) } else { may_start(replica) }
-            && state.data_written_by(replica).any(|own| shares_data(own, data))
+            && state.data_written_by(replica).any(|written| shares_data(written, data))
     };
     state.replicas().filter(|replica| is_writer(replica)).map(|replica| &replica.id).collect()
 }

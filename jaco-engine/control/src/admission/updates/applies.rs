@@ -27,11 +27,11 @@ impl AdmittedManifest {
 
             // An automatic rollback may have left a writer at that build.
             let mut users =
-                active.services.iter().filter(|(_, own)| own.schedule.image == image.name);
+                active.services.iter().filter(|(_, service)| service.schedule.image == image.name);
             let behind = users.find(|(service, planned)| {
                 let spec = open_container(state, keyring, service, planned);
                 spec.is_ok_and(|spec| {
-                    spec.image.split_once('@').is_some_and(|(_, own)| own != digest)
+                    spec.image.split_once('@').is_some_and(|(_, pinned)| pinned != digest)
                 })
             });
             if let Some((service, _)) = behind {

@@ -129,7 +129,7 @@ fn note_set_aside(state: &State, transfer: &Transfer, places: &mut BTreeMap<Stri
         // A global service has this volume on several nodes.
         places
             .entry(volume.id.to_string())
-            .and_modify(|own| *own = format!("{own}, {place}"))
+            .and_modify(|known| *known = format!("{known}, {place}"))
             .or_insert(place);
     }
 }
@@ -137,7 +137,7 @@ fn note_set_aside(state: &State, transfer: &Transfer, places: &mut BTreeMap<Stri
 fn refuse_missing(state: &State, name: &DeploymentName, revision: Option<u64>) -> ApiError {
     let record = state.updates(name);
     let is_restored =
-        state.find_last_apply(name).is_some_and(|own| own.number < record.restored_as);
+        state.find_last_apply(name).is_some_and(|applied| applied.number < record.restored_as);
     let message = match revision {
         Some(revision) => format!("{name} has no safety point of revision {revision}"),
         None if record.pending.is_some() => {

@@ -66,7 +66,7 @@ pub(crate) fn admit_update(
     unnamed.retain(|service| {
         state
             .active_service(name, service)
-            .is_some_and(|own| own.schedule.updates.include != Some(true))
+            .is_some_and(|planned| planned.schedule.updates.include != Some(true))
     });
     let uncopyable = state.find_safety_scope(name).uncopyable;
     if !uncopyable.is_empty() && !unnamed.is_empty() {
@@ -77,7 +77,8 @@ pub(crate) fn admit_update(
         let hint = "mount it read-only or use a named volume, or else back it up yourself";
         warnings.push(Hazard::PartialSafetyPoint.to_warning(message, hint.to_owned()));
     }
-    for service in unnamed.into_iter().filter(|own| state.is_unversioned_writer(name, own)) {
+    for service in unnamed.into_iter().filter(|service| state.is_unversioned_writer(name, service))
+    {
         let message = format!("{service} writes data, and its tag may lead to a new major version");
         let hint = "use a tag with a version, such as `postgres:17`".to_owned();
         warnings.push(Diagnostic::of_data(message, Some(hint)));

@@ -106,7 +106,7 @@ fn list_platforms(
     let mut nodes = Vec::from_iter(replicas.filter_map(|replica| state.node(replica.node)));
     if nodes.is_empty() {
         nodes.extend(
-            state.servers().filter(|own| planned.schedule.has_image_for(&own.facts.platform)),
+            state.servers().filter(|server| planned.schedule.has_image_for(&server.facts.platform)),
         );
     }
     nodes.into_iter().map(|node| node.facts.platform.clone()).collect()

@@ -29,7 +29,7 @@ impl<'a> BackupHistory<'a> {
 
     /// Returns whether a backup has this data, or an ancestor or a descendant of it.
     fn is_of(&self, backup: &VolumeBackup, data: &Lineage) -> bool {
-        self.find_lineage(backup).is_some_and(|own| own.is_related_to(data))
+        self.find_lineage(backup).is_some_and(|lineage| lineage.is_related_to(data))
     }
 
     fn measure(&self, backup: &VolumeBackup) -> u64 {
@@ -72,7 +72,7 @@ impl<'a> BackupHistory<'a> {
         current: &Lineage,
         recorded: Option<Timestamp>,
     ) -> bool {
-        let is_other = self.find_lineage(backup).is_some_and(|own| own.id != current.id);
+        let is_other = self.find_lineage(backup).is_some_and(|lineage| lineage.id != current.id);
         is_other && backup.taken_at > current.began_at && Some(backup.taken_at) <= recorded
     }
 
@@ -128,7 +128,8 @@ pub(crate) fn choose_default_backup<'a>(
 
     // A recovery continues the lost data. Whoever restores a volume that is at hand may be undoing
     // an earlier restore, and gets the newest backup, as in 0.1.2.
-    let is_lost = state.backup_status(name).is_some_and(|own| state.has_lost_data(&own.volume));
+    let is_lost =
+        state.backup_status(name).is_some_and(|status| state.has_lost_data(&status.volume));
     let related = history.find_newest(Some(&current));
     let chosen = own.filter(|_| is_lost).or(related).unwrap_or(newest);
     let namesake = history.check_namesake(chosen, is_lost && own.is_some())?;
@@ -140,7 +141,8 @@ pub(crate) fn choose_default_backup<'a>(
     let warning = if !history.is_of(chosen, &current) {
         Some(format!("the backup is of another volume that had the name {id}"))
     } else if is_replaced(chosen) {
-        let other = own.map(|own| format!("; `--at {}` takes one without them", own.taken_at));
+        let other =
+            own.map(|backup| format!("; `--at {}` takes one without them", backup.taken_at));
         let other = other.unwrap_or_default();
         Some(format!("the backup has writes that were later set aside from {id}{other}"))
     } else if let Some(successor) = skipped {
@@ -179,8 +181,8 @@ pub(crate) fn list_last_backed_up(
             let replaces = |other: &VolumeBackup| {
                 let mut lineages =
                     other.volumes.iter().filter(|stored| stored.volume.id == volume.id);
-                let is_related =
-                    lineages.any(|own| other.lineages.of(&own.volume.name).is_related_to(&data));
+                let is_related = lineages
+                    .any(|stored| other.lineages.of(&stored.volume.name).is_related_to(&data));
                 other.id == backup.id
                     || (is_related && other.compare_age(backup).is_gt() && !backup.is_kept)
             };

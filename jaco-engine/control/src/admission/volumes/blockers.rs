@@ -34,18 +34,18 @@ fn fails_over(policy: &CopyPolicy) -> bool {
 fn list_carried(document: &DeploymentDefinition) -> BTreeSet<&ServiceName> {
     let schedules = || document.services.iter().map(|(name, (schedule, _))| (name, schedule));
     let mut carried: BTreeMap<_, _> =
-        schedules().filter(|(_, own)| own.list_policies().any(fails_over)).collect();
+        schedules().filter(|(_, schedule)| schedule.list_policies().any(fails_over)).collect();
 
     loop {
-        let is_connected = |name: &ServiceName, own: &ServiceDefinition| {
+        let is_connected = |name: &ServiceName, definition: &ServiceDefinition| {
             carried.iter().any(|(other_name, other)| {
-                own.beside.as_ref() == Some(*other_name)
+                definition.beside.as_ref() == Some(*other_name)
                     || other.beside.as_ref() == Some(name)
-                    || own.local_volumes().any(|volume| other.volumes.contains(volume))
+                    || definition.local_volumes().any(|volume| other.volumes.contains(volume))
             })
         };
-        let next =
-            schedules().find(|(name, own)| !carried.contains_key(name) && is_connected(name, own));
+        let next = schedules()
+            .find(|(name, schedule)| !carried.contains_key(name) && is_connected(name, schedule));
         let Some((name, schedule)) = next else { return carried.into_keys().collect() };
         carried.insert(name, schedule);
     }
@@ -88,7 +88,8 @@ impl StorageChoice<'_> {
         let recorded =
             self.state.replica_volumes_of(self.deployment, service).map(|row| &*row.path);
         let image = image_repository(&container.image);
-        let declared = IMAGE_VOLUMES.iter().filter(|(own, _)| *own == image).map(|(_, path)| *path);
+        let declared =
+            IMAGE_VOLUMES.iter().filter(|(known, _)| *known == image).map(|(_, path)| *path);
         let listed = anonymous.iter().filter(|mount| !mount.read_only).map(|mount| &*mount.target);
 
         let paths = recorded.chain(declared).chain(listed).map(|path| path.trim_end_matches('/'));
@@ -105,8 +106,10 @@ impl StorageChoice<'_> {
         container: &ContainerSpec,
     ) {
         let known = self.list_anonymous_paths(service, container);
-        let has_run =
-            self.state.replicas_of_service(self.deployment, service).any(|own| own.is_running());
+        let has_run = self
+            .state
+            .replicas_of_service(self.deployment, service)
+            .any(|replica| replica.is_running());
         if known.is_empty() && !has_run {
             return;
         }

@@ -128,8 +128,9 @@ impl<'a> Writers<'a> {
         let mut borrowed = Vec::new();
         for (service, (_, container)) in &document.services {
             let image = image_repository(&container.image);
-            let lent = accesses.iter().filter(|own| Some(own.service) == find_lender(container));
-            borrowed.extend(lent.map(|own| DataAccess { service, image, ..own.clone() }));
+            let lent =
+                accesses.iter().filter(|access| Some(access.service) == find_lender(container));
+            borrowed.extend(lent.map(|access| DataAccess { service, image, ..access.clone() }));
         }
         accesses.append(&mut borrowed);
         Self { state, document, accesses }
@@ -150,7 +151,9 @@ impl<'a> Writers<'a> {
     /// Lists the database servers that have the mounts of another one, with that. These include
     /// the volumes that an image declares, which no access describes.
     fn list_borrowing_servers(&self) -> Vec<[&'a ServiceName; 2]> {
-        let servers = || self.document.services.iter().filter(|(_, (_, own))| starts_database(own));
+        let servers = || {
+            self.document.services.iter().filter(|(_, (_, container))| starts_database(container))
+        };
         let pairs = servers().filter_map(|(service, (_, container))| {
             let (lender, _) = servers().find(|(name, _)| Some(*name) == find_lender(container))?;
             Some([lender, service])
@@ -199,8 +202,8 @@ impl<'a> Writers<'a> {
 
     /// Returns the most containers that compete for the data of another manifest's access.
     fn count_most(&self, access: &DataAccess<'_>) -> u32 {
-        let same = self.accesses.iter().filter(|own| own.overlaps(access));
-        same.map(|own| self.list_competitors(own).values().sum()).max().unwrap_or_default()
+        let same = self.accesses.iter().filter(|other| other.overlaps(access));
+        same.map(|other| self.list_competitors(other).values().sum()).max().unwrap_or_default()
     }
 
     fn is_database(&self, access: &DataAccess<'_>, inventories: Option<&Inventories>) -> bool {

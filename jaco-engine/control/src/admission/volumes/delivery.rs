@@ -171,7 +171,7 @@ impl<'a> StorageChoice<'a> {
     }
 
     fn is_provisional(&self, name: &str) -> bool {
-        self.state.used_volume(name).is_some_and(|own| own.is_provisional)
+        self.state.used_volume(name).is_some_and(|record| record.is_provisional)
     }
 
     /// Explains why a volume keeps its files.

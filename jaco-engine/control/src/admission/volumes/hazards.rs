@@ -30,7 +30,8 @@ fn seems_to_replace(new: &DeploymentDefinition, old: &DeploymentDefinition) -> b
         let Some((schedule, previous)) = old.services.get(name) else { return false };
         let written = Vec::from_iter(previous.mounts.iter().filter(|mount| !mount.read_only));
         let mut mounts = container.mounts.iter();
-        let shares_path = mounts.any(|mount| written.iter().any(|own| own.target == mount.target));
+        let shares_path =
+            mounts.any(|mount| written.iter().any(|written| written.target == mount.target));
 
         // Without mounts, the data is in the volumes that the image declares.
         schedule.has_data() && (shares_path || written.is_empty())
@@ -319,11 +320,11 @@ impl StorageChoice<'_> {
 
         let old = &in_force.services;
         let removed: Vec<_> =
-            old.keys().filter(|own| !document.services.contains_key(*own)).collect();
+            old.keys().filter(|service| !document.services.contains_key(*service)).collect();
 
         // Many projects have a service `web`, so one name in common proves little.
         let leaves_data = removed.iter().any(|service| !old[*service].0.written_data().is_empty());
-        let adds_service = document.services.keys().any(|own| !old.contains_key(own));
+        let adds_service = document.services.keys().any(|service| !old.contains_key(service));
         let shares_volume = document.volumes.keys().any(|key| in_force.volumes.contains_key(key));
 
         let difference = if !old.is_empty() && removed.len() == old.len() {

@@ -350,7 +350,7 @@ impl StorageChoice<'_> {
             let is_on = |node: &NodeName, name: &str| {
                 let mut records =
                     self.state.volume_records_named(name).filter(|record| !record.spare);
-                self.find_node(name).is_none_or(|own| own == *node)
+                self.find_node(name).is_none_or(|found| found == *node)
                     || records.any(|r| self.state.node_name(r.volume.node) == *node)
             };
             if by_node.len() < 2 || by_node.keys().any(|node| names().all(|name| is_on(node, name)))
@@ -395,7 +395,7 @@ impl StorageChoice<'_> {
             let schedule = main.map_or(schedule, |(main, _)| main);
             let active = |service| self.state.active_service(self.deployment, service);
             let before = active(service)
-                .map(|own| own.schedule.beside.as_ref().and_then(active).unwrap_or(own))
+                .map(|planned| planned.schedule.beside.as_ref().and_then(active).unwrap_or(planned))
                 .map(|planned| &planned.schedule.volumes);
             let mut added = schedule
                 .local_volumes()

@@ -189,14 +189,14 @@ impl StorageChoice<'_> {
             let target = join_path(&mount.target, rest);
             let is_mounted =
                 paths.iter().any(|other| other.service == mount.service && other.target == target);
-            let is_visible = own.is_some_and(|own| self.is_visible_through(own, inner));
+            let is_visible = own.is_some_and(|sources| self.is_visible_through(sources, inner));
             if is_mounted || is_visible {
                 continue;
             }
 
             let previous = self.mount_in_force(&mount.service, &mount.target);
-            let had_own = previous.zip(own).is_some_and(|(previous, own)| {
-                !previous.read_only && own.contains(&previous.source)
+            let had_own = previous.zip(own).is_some_and(|(previous, sources)| {
+                !previous.read_only && sources.contains(&previous.source)
             });
             let had_overlay = self
                 .mount_in_force(&mount.service, &target)

@@ -183,7 +183,7 @@ impl<'a> StorageChoice<'a> {
     ) {
         let composed = self.find_compose_volume(key, self.deployment.as_str());
         let is_implied = |name: &str| {
-            name == declared.spec.engine_name || composed.is_some_and(|own| own == name)
+            name == declared.spec.engine_name || composed.is_some_and(|composed| composed == name)
         };
         let active = self.in_force.and_then(|document| document.volumes.get(key));
         if declared.has_name
@@ -194,7 +194,8 @@ impl<'a> StorageChoice<'a> {
         }
 
         let revisions = self.state.stored_revisions(self.deployment);
-        let mut used = revisions.filter_map(|own| Some(&own.volumes.get(key)?.engine_name));
+        let mut used =
+            revisions.filter_map(|revision| Some(&revision.volumes.get(key)?.engine_name));
         let Some(earlier) = used.find(|name| is_implied(name) && self.exists(name)) else { return };
 
         let id = format!("{}/{key}", self.deployment);

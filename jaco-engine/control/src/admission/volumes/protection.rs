@@ -24,7 +24,8 @@ impl StorageChoice<'_> {
     /// Reports the protection that a manifest takes away, or that it asks for in vain.
     pub(super) fn check_protection(&mut self, document: &DeploymentDefinition) {
         let schedules = || document.services.values().map(|(schedule, _)| schedule);
-        let mounted: BTreeSet<&String> = schedules().flat_map(|own| &own.volumes).collect();
+        let mounted: BTreeSet<&String> =
+            schedules().flat_map(|schedule| &schedule.volumes).collect();
         let active = self.state.active_revision(self.deployment);
         let overruled = active.map(|active| self.state.list_overruled(self.deployment, active));
 

@@ -136,7 +136,9 @@ impl<'a> TransferPlanner<'a> {
         let Some(VolumeRef { name, .. }) = newest.find_volume(id) else { return Ok(None) };
 
         let is_lost = state.find_placeholder(name).is_some()
-            || state.used_volume(name).is_none_or(|own| own.condition == StorageCondition::Missing);
+            || state
+                .used_volume(name)
+                .is_none_or(|record| record.condition == StorageCondition::Missing);
         if !is_lost {
             return Ok(None);
         }

@@ -23,10 +23,11 @@ impl<'a> TransferPlanner<'a> {
         copy: Option<&CopyId>,
     ) -> Result<PlannedTransfer, ApiError> {
         let mut trash = list_trash(self.state, self.who);
-        trash
-            .retain(|own| own.find_volume(id).is_some() && copy.is_none_or(|copy| *copy == own.id));
+        trash.retain(|trashed| {
+            trashed.find_volume(id).is_some() && copy.is_none_or(|copy| *copy == trashed.id)
+        });
 
-        trash.sort_by_key(|own| own.was_in_use);
+        trash.sort_by_key(|trashed| trashed.was_in_use);
         let Some(newest) = trash.pop() else {
             return Err(refuse(
                 ErrorSubcode::CopyNotFound,
@@ -183,7 +184,8 @@ impl<'a> TransferPlanner<'a> {
         }
 
         let placed = replaced.map(|record| state.data_group(record).volumes).unwrap_or_default();
-        let mounted = group.services.iter().flat_map(|(.., own)| own.schedule.local_volumes());
+        let mounted =
+            group.services.iter().flat_map(|(.., planned)| planned.schedule.local_volumes());
         for name in placed.iter().map(|volume| &volume.name).chain(mounted) {
             let is_restored = group.volumes.iter().any(|volume| volume.name == *name);
             if let Some(record) = state.used_volume(name)
@@ -199,7 +201,9 @@ impl<'a> TransferPlanner<'a> {
             }
         }
 
-        if group.services.iter().any(|(.., own)| own.schedule.is_global()) && replaced.is_some() {
+        if group.services.iter().any(|(.., planned)| planned.schedule.is_global())
+            && replaced.is_some()
+        {
             return Some("a global service has its own volume on each node".to_owned());
         }
         if replaced.is_some() {

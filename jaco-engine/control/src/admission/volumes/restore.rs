@@ -28,7 +28,7 @@ pub(crate) struct RestoreSelection {
 impl RestoreSelection {
     /// Fills a volume with what a backup has under a name.
     pub(crate) fn add(&mut self, volume: VolumeRef, backup: &VolumeBackup, stored_name: &str) {
-        let known = self.parts.iter().position(|(own, _)| own.id == backup.id);
+        let known = self.parts.iter().position(|(known, _)| known.id == backup.id);
         let position = known.unwrap_or_else(|| {
             let mut part = backup.clone();
             part.volumes.clear();
@@ -134,7 +134,7 @@ impl<'a> TransferPlanner<'a> {
         nearest: &NodeName,
     ) -> Result<RestoreSelection, ApiError> {
         let mut stored = Vec::from_iter(&backup.volumes);
-        stored.sort_by_key(|own| own.volume.id != id && own.volume.name != id);
+        stored.sort_by_key(|stored| stored.volume.id != id && stored.volume.name != id);
         if destination.is_some() {
             stored.truncate(1);
         }
@@ -160,9 +160,9 @@ impl<'a> TransferPlanner<'a> {
     pub(crate) fn list_stranded(&self, restored: &[VolumeRef]) -> Vec<VolumeRef> {
         let state = self.state;
         let record = restored.iter().find_map(|volume| self.find_record(&volume.name));
-        let record = record.filter(|own| state.is_down(&state.node_name(own.volume.node)));
+        let record = record.filter(|record| state.is_down(&state.node_name(record.volume.node)));
 
-        let mut others = record.map(|own| state.data_group(own).volumes).unwrap_or_default();
+        let mut others = record.map(|record| state.data_group(record).volumes).unwrap_or_default();
         others.retain(|other| !restored.contains(other));
         others
     }

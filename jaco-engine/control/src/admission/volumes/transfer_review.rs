@@ -183,7 +183,8 @@ impl TransferReview<'_> {
     fn check_newer_copy(&mut self) {
         let Some(backup) = self.transfer.operation.backups().first() else { return };
         let Some(volume) = self.transfer.volumes.first() else { return };
-        let is_at_hand = self.state.used_volume(&volume.name).is_some_and(|own| own.has_data());
+        let is_at_hand =
+            self.state.used_volume(&volume.name).is_some_and(|record| record.has_data());
         if is_at_hand && !self.state.is_down(&self.transfer.from) {
             return;
         }

@@ -398,14 +398,16 @@ impl<'a> TransferPlanner<'a> {
             None => state.live_volume(&named.name, &transfer.from),
         };
 
-        let mut others = record.map(|own| state.instant_group(own).volumes).unwrap_or_default();
+        let mut others =
+            record.map(|record| state.instant_group(record).volumes).unwrap_or_default();
         others.retain(|other| {
             let record = state.used_volume(&other.name);
             let is_readable = match copy {
                 Some(copy) => copy.find_volume(&other.name).is_some(),
                 None => record.is_some_and(VolumeRecord::has_data),
             };
-            let is_file = record.is_some_and(|own| state.volume_kind(own) == VolumeKind::File);
+            let is_file =
+                record.is_some_and(|record| state.volume_kind(record) == VolumeKind::File);
             other.name != named.name && is_readable && !is_file
         });
         others

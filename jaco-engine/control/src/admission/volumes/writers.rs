@@ -97,7 +97,8 @@ fn warn_about_stops(state: &State, deployment: &DeploymentName, to: u64) -> Vec<
     else {
         return Vec::new();
     };
-    let is_stopped = |own: &StoredService| own.schedule.replicas == 0 && !own.schedule.is_global();
+    let is_stopped =
+        |planned: &StoredService| planned.schedule.replicas == 0 && !planned.schedule.is_global();
 
     let warn = |(service, now): (&ServiceName, &StoredService)| {
         let old = restored.services.get(service)?;

@@ -99,7 +99,7 @@ impl Task for FormerBackups {
 
         // A node may since have reported other data on its disk. The last result only hints at
         // that, because an operator may have deleted a backup.
-        let has_news = self.found.iter().any(|own| !own.list_changes(&state).is_empty());
+        let has_news = self.found.iter().any(|found| !found.list_changes(&state).is_empty());
         if now < self.search_at && !has_news {
             return Ok(Some(self.search_at));
         }

@@ -172,7 +172,8 @@ impl deploy_server::Deploy for DeployService {
         let revisions = state.stored_revisions(&deployment).rev();
         let revisions = revisions.map(|r| summarize(r, r.number == row.revision)).collect();
         let stored = state.stored_revisions(&deployment);
-        let commits = stored.filter_map(|own| Some((own.number, own.commit.clone()?.into())));
+        let commits =
+            stored.filter_map(|revision| Some((revision.number, revision.commit.clone()?.into())));
         Ok(Response::new(pb::HistoryResponse { revisions, commits: commits.collect() }))
     }
 }

@@ -29,7 +29,9 @@ pub(super) async fn find_hazards(
     let open = |revision| open_definition(state, &membership.keyring, deployment, revision).ok();
     let active = state.active_revision(deployment).and_then(|revision| open(revision));
     let next = match number {
-        Some(number) => state.stored_revision(deployment, number).and_then(|own| open(own)),
+        Some(number) => {
+            state.stored_revision(deployment, number).and_then(|revision| open(revision))
+        }
         None => active.clone(),
     };
     let Some(mut next) = next else { return Vec::new() };

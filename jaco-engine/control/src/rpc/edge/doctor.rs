@@ -34,7 +34,8 @@ pub(in crate::rpc) async fn diagnose_node(api: &Api) -> Vec<Finding> {
         findings.push(Finding::skipped(Check::Node, "floating address", why));
     }
 
-    let has_provider = edge.reports.get(&membership.id).is_some_and(|own| own.has_dns_provider);
+    let has_provider =
+        edge.reports.get(&membership.id).is_some_and(|report| report.has_dns_provider);
     if has_provider
         && !edge.records.is_empty()
         && let Some(Ok(name)) = edge.settings.dns_name.as_deref().map(str::parse)
@@ -91,7 +92,8 @@ pub(in crate::rpc) async fn diagnose_cluster(
 fn list_domains<'a>(state: &'a State, visible: &VisibleDeployments) -> BTreeSet<&'a str> {
     let names = state.deployments().map(|deployment| &deployment.name);
     let names = names.filter(|name| visible.includes(name) && state.preview(name).is_none());
-    let routes = names.filter_map(|name| state.active_revision(name)).flat_map(|own| &own.routes);
+    let routes =
+        names.filter_map(|name| state.active_revision(name)).flat_map(|revision| &revision.routes);
     routes.map(|route| route.domain.as_str()).filter(|domain| !domain.is_empty()).collect()
 }
 

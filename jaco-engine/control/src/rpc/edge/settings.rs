@@ -123,7 +123,8 @@ fn refuse_foreign_records(
     let edge = state.edge();
     let mut own: BTreeSet<_> = state.nodes().flat_map(|node| list_addresses(state, node)).collect();
     own.extend(edge.settings.floating_address);
-    let is_restored = edge.suspended.get(EdgeSettings::DNS_NAME).is_some_and(|own| own == name);
+    let is_restored =
+        edge.suspended.get(EdgeSettings::DNS_NAME).is_some_and(|suspended| suspended == name);
     if is_restored || existing.is_subset(&own) {
         return Ok(());
     }

@@ -97,11 +97,12 @@ pub(super) fn is_hidden(held: &[HeldImage], tag_use: &TagUse) -> bool {
 pub(super) fn is_in_force(held: &[HeldImage], tag_use: &TagUse, digest: &str) -> bool {
     let is_other = |image: &HeldImage| {
         let digests = image.all_digests(held);
-        !digests.is_empty() && digests.iter().all(|own| own.as_str() != digest)
+        !digests.is_empty() && digests.iter().all(|held| held.as_str() != digest)
     };
     // A service with a digest does not run what the nodes have under the tag.
     let follows_nodes = tag_use.without_digest || tag_use.digests.is_empty();
-    tag_use.digests.iter().all(|own| own == digest) && !(follows_nodes && held.iter().any(is_other))
+    tag_use.digests.iter().all(|held| held == digest)
+        && !(follows_nodes && held.iter().any(is_other))
 }
 
 /// Returns true if a node has got the image that counts from a registry.

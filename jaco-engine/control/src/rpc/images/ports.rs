@@ -72,7 +72,8 @@ pub(crate) async fn fetch_ports(
     image: &RouteImage,
 ) -> Result<TcpPorts, ApiError> {
     // The nodes that have such a build cannot read ports, and pass it on only by its name.
-    if let Some(build) = find_build(tags, image).filter(|own| own.reference == image.reference) {
+    if let Some(build) = find_build(tags, image).filter(|build| build.reference == image.reference)
+    {
         pin_build(api, state, build).await?;
     }
 

@@ -113,7 +113,8 @@ fn held_image(name: &str, found: FoundImage) -> HeldImage {
     let FoundImage { node, image, in_registry, sent, tagged_at } = found;
     let repository = RegistryPath::of_image(name);
     let own = image.digests.iter().filter(|other| RegistryPath::of_image(other) == repository);
-    let digests = own.filter_map(|own| Some(own.split_once('@')?.1.to_owned())).collect();
+    let digests =
+        own.filter_map(|reference| Some(reference.split_once('@')?.1.to_owned())).collect();
     let node = node.id;
     let created = image.created;
     let layers = image.layers;
@@ -155,7 +156,7 @@ impl Registries {
         let deadline = self.began + timeout;
         // Another node may have got a newer answer, so an old one must not replace replicas.
         let remembered =
-            self.own.remembered_digest(name).filter(|own| !self.state.has_tag_left(own));
+            self.own.remembered_digest(name).filter(|digest| !self.state.has_tag_left(digest));
         let answer = match remembered.filter(|digest| held::is_in_force(found, tag_use, digest)) {
             Some(digest) => Ok(Some(digest)),
             None => self.find_digest(name, deadline).await,

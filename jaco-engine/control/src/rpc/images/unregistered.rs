@@ -21,7 +21,7 @@ pub async fn list_unregistered(
 ) -> Result<BTreeMap<String, Vec<StoredImage>>, ApiError> {
     let state = membership.state.newest();
     let mut names = BTreeSet::new();
-    for deployment in state.deployments().filter(|own| state.preview(&own.name).is_none()) {
+    for deployment in state.deployments().filter(|row| state.preview(&row.name).is_none()) {
         // A restored cluster continues a rollout, and may have to take it back.
         let open = deployment.rollout.iter().filter(|rollout| rollout.ended_at.is_none());
         for number in open.map(|rollout| rollout.from).chain([deployment.revision]) {
@@ -38,13 +38,13 @@ pub async fn list_unregistered(
     let mut images = BTreeMap::new();
     for name in names {
         let mut found = ask(api, nodes.clone(), &name, "").await.found;
-        if found.iter().any(|own| own.in_registry) {
+        if found.iter().any(|build| build.in_registry) {
             continue;
         }
 
         // Of the builds for one platform, the newest counts.
-        found.sort_by_key(|own| own.image.created);
-        let builds = found.into_iter().map(|own| (own.image.platform.clone(), own.image));
+        found.sort_by_key(|build| build.image.created);
+        let builds = found.into_iter().map(|build| (build.image.platform.clone(), build.image));
         let mut builds: BTreeMap<_, _> = builds.collect();
         // An engine cannot export an image that it cannot describe.
         builds.remove("");

@@ -27,7 +27,7 @@ pub(super) async fn retry_replicas(membership: &Membership, image: &str) {
     for row in state.deployments() {
         let waiting = state.replicas_of(&row.name).filter(|replica| is_waiting(replica));
         let actions: Vec<_> =
-            waiting.map(|own| Action::Advance { replica: own.id.clone() }).collect();
+            waiting.map(|replica| Action::Advance { replica: replica.id.clone() }).collect();
         if actions.is_empty() {
             continue;
         }

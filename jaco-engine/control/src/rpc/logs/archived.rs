@@ -28,7 +28,10 @@ pub(in crate::rpc) fn read_own(
     api: &Api,
     request: pb::LogsRequest,
 ) -> BoxStream<'static, Result<pb::RelayLines, Status>> {
-    stream::iter(api.monitoring().map(|own| own.read_archive(request))).flatten().map(Ok).boxed()
+    stream::iter(api.monitoring().map(|monitoring| monitoring.read_archive(request)))
+        .flatten()
+        .map(Ok)
+        .boxed()
 }
 
 /// Opens the archive of each node, with its name, if a request has a time.

@@ -71,7 +71,10 @@ impl Monitoring for MonitoringService {
 
         let symptoms = problems::list_current(&self.0, &who).await?;
         let mut problems: Vec<_> = symptoms.into_iter().map(|symptom| symptom.problem).collect();
-        join_all(problems.iter_mut().map(|own| remedies::check_remedies(&self.0, &who, own))).await;
+        join_all(
+            problems.iter_mut().map(|problem| remedies::check_remedies(&self.0, &who, problem)),
+        )
+        .await;
 
         let state = self.0.membership()?.subscribe_to_local_view().newest();
         let now = self.0.clock.now();

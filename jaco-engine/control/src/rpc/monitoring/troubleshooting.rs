@@ -29,10 +29,12 @@ impl MonitoringService {
         let symptoms = consult_records(&state, list_symptoms(&membership, &state, now), now);
 
         let visible = VisibleDeployments::of(who);
-        let listed = symptoms.iter().map(|symptom| &symptom.problem).find(|own| own.id == id);
+        let listed =
+            symptoms.iter().map(|symptom| &symptom.problem).find(|problem| problem.id == id);
         let problem = listed.or_else(|| state.monitoring().find_open(id));
-        let problem = problem.filter(|own| {
-            own.deployments.is_empty() || own.deployments.iter().any(|name| visible.includes(name))
+        let problem = problem.filter(|problem| {
+            problem.deployments.is_empty()
+                || problem.deployments.iter().any(|name| visible.includes(name))
         });
 
         match problem {

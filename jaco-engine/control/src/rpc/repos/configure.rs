@@ -107,9 +107,10 @@ async fn prepare_ssh(
 fn choose_host_key(offered: &[String], expected: Option<&str>) -> Result<String, ApiError> {
     // People paste whole lines of `ssh-keygen -l` or `known_hosts`.
     let is_expected = |key: &&String| {
-        let digest = fingerprint_key(key).map(|own| own.replace("SHA256:", ""));
-        expected
-            .is_none_or(|text| text.contains(*key) || digest.is_some_and(|own| text.contains(&own)))
+        let digest = fingerprint_key(key).map(|fingerprint| fingerprint.replace("SHA256:", ""));
+        expected.is_none_or(|text| {
+            text.contains(*key) || digest.is_some_and(|digest| text.contains(&digest))
+        })
     };
     offered.iter().find(is_expected).cloned().ok_or_else(|| {
         let fingerprints = units::join(offered.iter().filter_map(|key| fingerprint_key(key)));

@@ -113,7 +113,7 @@ fn describe_repo(
     if !visible.includes_all() {
         status
             .stacks
-            .retain(|own| own.deployment.as_ref().is_some_and(|name| visible.includes(name)));
+            .retain(|stack| stack.deployment.as_ref().is_some_and(|name| visible.includes(name)));
     } else if let Ok(config) = RepoConfig::open(&membership.keyring, repo) {
         status.options = config.describe();
     }

@@ -24,11 +24,11 @@ pub fn silent_for(membership: &Membership) -> Option<Duration> {
 
 /// Returns a function that marks a response if this node has no contact with a leader, either now or when it responds.
 pub(in crate::rpc) fn mark<B>(membership: Option<&Arc<Membership>>) -> Mark<B> {
-    let before = membership.and_then(|own| silent_for(own));
+    let before = membership.and_then(|member| silent_for(member));
     let membership = membership.map(Arc::downgrade);
     Box::new(move |mut response| {
         // A request that asks the leader in vain may outlast the lease.
-        let after = membership.and_then(|own| silent_for(&*own.upgrade()?));
+        let after = membership.and_then(|member| silent_for(&*member.upgrade()?));
         let value = after
             .or(before)
             .and_then(|time| HeaderValue::try_from(time.as_millis().to_string()).ok());

@@ -189,7 +189,7 @@ impl DrillRun<'_> {
 
     async fn restore(&self, restore: Transfer) -> Result<(), ApiError> {
         let stored = restore.operation.backups().iter().flat_map(|backup| &backup.volumes);
-        let volumes = VolumeRef::join(&Vec::from_iter(stored.map(|own| own.volume.clone())));
+        let volumes = VolumeRef::join(&Vec::from_iter(stored.map(|stored| stored.volume.clone())));
         let id = restore.id.clone();
         let node = restore.to.clone();
         self.submit(Command::StartTransfer(Box::new(StartTransfer(restore)))).await?;
@@ -224,7 +224,7 @@ impl DrillRun<'_> {
 
             let is_healthy = status.state == DeploymentState::Active;
             let failing = replicas.iter().find(|replica| {
-                let has_error = replica.reason.as_ref().is_some_and(|own| own.code.is_some());
+                let has_error = replica.reason.as_ref().is_some_and(|reason| reason.code.is_some());
                 replica.health == Health::Unhealthy || has_error
             });
             healthy_since = is_healthy.then(|| healthy_since.unwrap_or_else(Instant::now));
@@ -239,7 +239,8 @@ impl DrillRun<'_> {
             if let Some(replica) = failing
                 && failing_since.is_some_and(|since| since.elapsed() >= FAILURE_TIME)
             {
-                let reason = replica.reason.as_ref().map_or("it is unhealthy", |own| &own.message);
+                let reason =
+                    replica.reason.as_ref().map_or("it is unhealthy", |reason| &reason.message);
                 let service = &replica.id.service;
                 return Err(fail(format!("{service} does not run on the restored data: {reason}")));
             }
@@ -276,7 +277,8 @@ impl DrillRun<'_> {
         let Some(lease) = state.preview(name) else { return Ok(true) };
 
         let fills_copy = |transfer: &&Transfer| {
-            transfer.is_undecided() && transfer.volumes.iter().any(|own| own.deployment == *name)
+            transfer.is_undecided()
+                && transfer.volumes.iter().any(|volume| volume.deployment == *name)
         };
         if let Some(transfer) = state.transfers().find(fills_copy) {
             if transfer.phase != TransferPhase::Installing {

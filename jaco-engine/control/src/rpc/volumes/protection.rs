@@ -37,8 +37,8 @@ impl Protection for TransferService {
         let mut exposure = Exposure::default();
         exposure.cluster = assess_cluster(&state);
         exposure.volumes = state.assess_volumes();
-        exposure.volumes.retain(|own| visible.includes(&own.volume.deployment));
-        exposure.volumes.retain(|own| !state.is_drill(&own.volume.deployment));
+        exposure.volumes.retain(|exposed| visible.includes(&exposed.volume.deployment));
+        exposure.volumes.retain(|exposed| !state.is_drill(&exposed.volume.deployment));
         exposure.drills =
             state.drills().filter(|drill| visible.includes(&drill.deployment)).cloned().collect();
         Ok(Response::new(exposure.into()))

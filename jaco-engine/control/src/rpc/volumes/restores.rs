@@ -169,8 +169,9 @@ impl TransferService {
         alternatives.sort_by_cached_key(|alternative| {
             let planned = planned.iter().map(|other| &other.transfer);
             let others = planner.state.transfers().chain(planned);
-            let recoveries = others.filter(|own| own.operation.is_recovery() && own.is_undecided());
-            recoveries.filter(|own| own.to == alternative.to).count()
+            let recoveries =
+                others.filter(|other| other.operation.is_recovery() && other.is_undecided());
+            recoveries.filter(|other| other.to == alternative.to).count()
         });
 
         let transfer = self.check_nodes(alternatives).await?;

@@ -131,7 +131,8 @@ impl GroupView<'_> {
             return Some(Change::Vote(BTreeSet::from([self.me, successor])));
         }
 
-        let is_current = |id| self.group.members.get(id).is_some_and(|own| own.lag == Some(0));
+        let is_current =
+            |id| self.group.members.get(id).is_some_and(|member| member.lag == Some(0));
         let can_lead = |id| !self.is_leaving(id) && self.reach.steady.contains(&id);
         let current: BTreeSet<_> = voters.iter().filter(|id| is_current(id)).collect();
         servers.find(|id| current.contains(id) && can_lead(*id)).map(Change::HandOver)

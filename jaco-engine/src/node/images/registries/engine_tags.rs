@@ -65,7 +65,8 @@ impl TagLookup for EngineTags {
         _platform: &str,
     ) -> Result<Option<RegistryBuild>, LookupFailure> {
         let platforms = self.engine.registry_platforms(digest).await.map_err(describe_failure)?;
-        let platforms = platforms.into_iter().map(|own| (own, digest.to_owned())).collect();
+        let platforms =
+            platforms.into_iter().map(|platform| (platform, digest.to_owned())).collect();
         Ok(Some(RegistryBuild { platforms, ..RegistryBuild::from_digest(digest) }))
     }
 }

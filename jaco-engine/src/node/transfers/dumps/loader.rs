@@ -358,7 +358,11 @@ impl NodeTransfers {
         let prefix = self.prefix_of_scratch_volumes();
         for volume in self.runtime.volumes().await? {
             let Some(id) = volume.name.strip_prefix(&prefix) else { continue };
-            if self.state().transfer(id).is_none_or(|own| own.phase != TransferPhase::Copying) {
+            if self
+                .state()
+                .transfer(id)
+                .is_none_or(|transfer| transfer.phase != TransferPhase::Copying)
+            {
                 tracing::info!(transfer = id, "removing the container that was loading a dump");
                 self.remove_loader(id).await?;
             }

@@ -100,9 +100,9 @@ pub fn served_frontends(state: &State, node: NodeId) -> Option<ServedFrontends> 
         let finder = LazyCell::new(|| BackendFinder::new(state, &deployment.name));
         let mut backends = |entrance: Entrance, service: &ServiceName, port: u16| -> Vec<Backend> {
             let found = finder.find(&entrance, service, port);
-            let earlier = found.iter().filter(|(_, own)| *own != port);
+            let earlier = found.iter().filter(|(_, bound)| *bound != port);
             let earlier: BTreeMap<_, _> =
-                earlier.map(|(b, own)| (b.replica.clone(), *own)).collect();
+                earlier.map(|(b, bound)| (b.replica.clone(), *bound)).collect();
             if !earlier.is_empty() {
                 earlier_ports.insert(entrance, earlier);
             }
@@ -113,7 +113,8 @@ pub fn served_frontends(state: &State, node: NodeId) -> Option<ServedFrontends> 
         } else if state.awaits_recovery(&deployment.name) {
             extras.maintenance.insert(deployment.name.clone(), Vec::new());
         }
-        if deployment.rollout.as_ref().is_some_and(|own| own.phase == RolloutPhase::Rolling) {
+        if deployment.rollout.as_ref().is_some_and(|rollout| rollout.phase == RolloutPhase::Rolling)
+        {
             extras.on_trial.insert(deployment.name.clone());
         }
 

@@ -148,7 +148,9 @@ fn planned<'s>(
 ) -> impl Iterator<Item = (&'s ServiceName, &'s StoredService)> {
     let in_force = state.active_revision(&id.deployment).into_iter();
     let services = in_force.flat_map(|revision| &revision.services);
-    services.filter(|(_, planned)| planned.schedule.own_networks().any(|own| *own == id.network))
+    services.filter(|(_, planned)| {
+        planned.schedule.own_networks().any(|network| *network == id.network)
+    })
 }
 
 fn names_only(state: &State, id: &NetworkId) -> BTreeMap<ServiceName, NodeNetworkService> {

@@ -96,8 +96,9 @@ pub(super) fn assign_volumes(
     }
     let written =
         state.data_written_by(replica).filter_map(|name| state.volume_record(name, replica.node));
-    let replaced =
-        written.filter_map(|record| record.lineage.as_ref()).filter(|own| own.source.is_some());
+    let replaced = written
+        .filter_map(|record| record.lineage.as_ref())
+        .filter(|lineage| lineage.source.is_some());
     assigned.replaced = replaced.max_by_key(|lineage| lineage.began_at).cloned();
 
     let is_directory =

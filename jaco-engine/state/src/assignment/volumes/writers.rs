@@ -159,7 +159,9 @@ fn is_predecessor(state: &State, other: &Replica, replica: &Replica) -> bool {
 }
 
 fn writes_any(state: &State, replica: &Replica, data: &[String]) -> bool {
-    state.data_written_by(replica).any(|own| data.iter().any(|other| shares_data(own, other)))
+    state
+        .data_written_by(replica)
+        .any(|written| data.iter().any(|other| shares_data(written, other)))
 }
 
 /// Returns whether two services of a deployment, each in a revision, write to data that neither revision lets them share.
@@ -173,7 +175,8 @@ fn are_rivals(a: (&StoredRevision, &ServiceName), b: (&StoredRevision, &ServiceN
 fn is_leaving(state: &State, replica: &Replica) -> bool {
     let ReplicaId { deployment, service, .. } = &replica.id;
     // A removed service without data keeps serving until the rollout has ended.
-    let has_data = || state.service_of_replica(replica).is_none_or(|own| own.schedule.has_data());
+    let has_data =
+        || state.service_of_replica(replica).is_none_or(|planned| planned.schedule.has_data());
     let is_unwanted =
         state.deployment(deployment).is_none_or(|d| d.phase != DeploymentPhase::Running)
             || (state.active_service(deployment, service).is_none() && has_data());

@@ -165,8 +165,9 @@ fn is_other_user(state: &State, other: &Deployment, volume: &Volume) -> bool {
         replica.id.deployment == other.name && state.mounts_volume(replica, &volume.name)
     };
     // It may have a volume of this name on another node, with other data.
-    let is_used =
-        |own: &Arc<Volume>| own.name == volume.name && state.has_volume_on(&own.name, own.node);
+    let is_used = |namesake: &Arc<Volume>| {
+        namesake.name == volume.name && state.has_volume_on(&namesake.name, namesake.node)
+    };
     state.replicas_on(volume.node).any(mounts) || !state.volumes_of(&other.name).any(is_used)
 }
 

@@ -16,7 +16,7 @@ fn a_deletion_ends_the_rollout_that_runs() {
     scenario.deploy(Stack::new("shop").service("web", "web:1", 1));
     scenario.run(Stack::new("shop").service("web", "web:2", 1).command());
     let mut rows = VolumeRows { state: State::clone(&scenario.state) };
-    let has_rollout = |rows: &VolumeRows| rows.state.deployments().all(|own| own.rollout.is_some());
+    let has_rollout = |rows: &VolumeRows| rows.state.deployments().all(|row| row.rollout.is_some());
     assert!(has_rollout(&rows));
 
     rows.change(|tx| DeleteDeployment { deployment: name("shop"), volumes: false }.apply(tx))

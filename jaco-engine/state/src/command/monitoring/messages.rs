@@ -91,7 +91,8 @@ impl MonitoringState {
 
     /// Sends an announced problem again, unless it is about to be closed.
     pub(super) fn remind(&mut self, id: &str, at: Timestamp) {
-        let is_ending = |own: &ClusterProblem| own.recovered_at.or(own.ended_at).is_some();
+        let is_ending =
+            |problem: &ClusterProblem| problem.recovered_at.or(problem.ended_at).is_some();
         if self.find_open(id).is_some_and(is_ending) {
             return;
         }

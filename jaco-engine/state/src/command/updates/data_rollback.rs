@@ -51,7 +51,7 @@ pub(super) fn begin(
     tx.edit_updates(name, |record| record.restored_as = row.revision);
     if transfers.is_empty() {
         // Without data, an ordinary rollout does the rest without an outage.
-        tx.edit_updates(name, |record| record.points.retain(|own| own.revision != revision));
+        tx.edit_updates(name, |record| record.points.retain(|point| point.revision != revision));
         return Ok(outcome);
     }
 
@@ -72,7 +72,7 @@ pub(super) fn begin(
 
 fn stop_undone_version(tx: &mut Transaction<'_>, name: &DeploymentName) {
     let state = tx.view().clone();
-    for replica in state.replicas_of(name).filter(|own| own.intent == Intent::Run) {
+    for replica in state.replicas_of(name).filter(|replica| replica.intent == Intent::Run) {
         let is_undone =
             if replica.tick.is_some() { !replica.has_ended() } else { !state.is_current(replica) };
         if is_undone {
@@ -84,8 +84,10 @@ fn stop_undone_version(tx: &mut Transaction<'_>, name: &DeploymentName) {
 /// Returns whether a replica cannot simply be removed and created again. Removal is preferred,
 /// because the state then shows when its container is gone.
 fn must_stay_in_place(state: &State, replica: &Replica) -> bool {
-    let is_bound = state.service_of_replica(replica).is_some_and(|own| {
-        own.schedule.is_tied() || own.schedule.mode == Mode::Job || own.schedule.beside.is_some()
+    let is_bound = state.service_of_replica(replica).is_some_and(|planned| {
+        planned.schedule.is_tied()
+            || planned.schedule.mode == Mode::Job
+            || planned.schedule.beside.is_some()
     });
     is_bound || state.node(replica.node).is_some_and(|node| node.status != NodeStatus::Ready)
 }
@@ -116,7 +118,8 @@ fn forget_restored(tx: &mut Transaction<'_>, name: &DeploymentName, ended: &Tran
     tx.edit_updates(name, |record| {
         for part in record.points.iter_mut().flat_map(|point| &mut point.parts) {
             if ended.source_copy() == Some(&part.copy) {
-                part.volumes.retain(|own| ended.volumes.iter().all(|done| done.name != own.name));
+                part.volumes
+                    .retain(|volume| ended.volumes.iter().all(|done| done.name != volume.name));
             }
         }
     });

@@ -222,14 +222,15 @@ pub(super) fn follow_revision(
 fn reject_builds(tx: &mut Transaction<'_>, name: &DeploymentName, restored: u64) {
     let state = tx.view().clone();
     let pending = state.updates(name).pending.as_ref();
-    for revision in state.stored_revisions(name).filter(|own| own.number > restored) {
-        let Some(update) = revision.update.as_ref().filter(|own| !own.is_abandoned) else {
+    for revision in state.stored_revisions(name).filter(|revision| revision.number > restored) {
+        let Some(update) = revision.update.as_ref().filter(|update| !update.is_abandoned) else {
             continue;
         };
 
         // A full disk or a rate limit is no fault of the image.
-        let mut created = state.replicas_of(name).filter(|own| own.revision == revision.number);
-        let is_abandoned = pending.is_some_and(|own| revision.number > own.point.revision)
+        let mut created =
+            state.replicas_of(name).filter(|replica| replica.revision == revision.number);
+        let is_abandoned = pending.is_some_and(|pending| revision.number > pending.point.revision)
             || created.any(|replica| replica.observed.pull_failures > 0);
         if is_abandoned {
             let update = Some(RevisionUpdate { is_abandoned, ..update.clone() });

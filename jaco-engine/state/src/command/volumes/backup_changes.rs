@@ -62,7 +62,8 @@ impl RecordBackupChange {
         }
 
         let name = status.volume.name.clone();
-        let newest = self.newest.iter().find_map(|own| Some((own, own.find_volume(&name)?)));
+        let newest =
+            self.newest.iter().find_map(|backup| Some((backup, backup.find_volume(&name)?)));
         if let Some((backup, stored)) = newest {
             set_newest(state, status, backup, stored);
         } else {

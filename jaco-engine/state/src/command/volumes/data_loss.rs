@@ -20,7 +20,8 @@ pub(in crate::command) fn record_loss(
     }
 
     let mut lost: BTreeMap<(DeploymentName, ServiceName), Vec<String>> = BTreeMap::new();
-    for record in volumes.iter().filter(|own| !tx.view().is_disposable(&tx.view().volume_ref(own)))
+    for record in
+        volumes.iter().filter(|record| !tx.view().is_disposable(&tx.view().volume_ref(record)))
     {
         for (deployment, service, _) in tx.view().dependants_of_volume(record) {
             let description = format!("{} {cause}", tx.view().volume_id(record));

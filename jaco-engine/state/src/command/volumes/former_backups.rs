@@ -36,7 +36,8 @@ impl RecordFormerBackups {
 
         let mut seen = BTreeSet::new();
         let mut by_deployment: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for backup in all.into_iter().rev().filter(|own| is_former(own) && !own.is_damaged) {
+        for backup in all.into_iter().rev().filter(|backup| is_former(backup) && !backup.is_damaged)
+        {
             let mut is_newest = false;
             for stored in &backup.volumes {
                 is_newest |= seen.insert(backup.lineages.of(&stored.volume.name).id);
@@ -53,7 +54,7 @@ impl RecordFormerBackups {
     #[must_use]
     pub fn list_changes(&self, state: &State) -> Vec<VolumeBackupStatus> {
         let stored = self.backups.iter().flat_map(|backup| &backup.volumes);
-        let names: BTreeSet<_> = stored.map(|own| &own.volume.name).collect();
+        let names: BTreeSet<_> = stored.map(|stored| &stored.volume.name).collect();
         names.into_iter().filter_map(|name| self.revise_status(state, name)).collect()
     }
 
@@ -66,7 +67,7 @@ impl RecordFormerBackups {
         let mut status = old.clone();
 
         let own = history.iter().rfind(|backup| backup.lineages.of(name).id == data.id);
-        if let Some(own) = own.filter(|own| Some(own.taken_at) > old.taken_at) {
+        if let Some(own) = own.filter(|backup| Some(backup.taken_at) > old.taken_at) {
             set_newest(state, &mut status, own, own.find_volume(name)?);
             status.count += 1;
             status.lineage = Some(data.clone());
@@ -98,7 +99,8 @@ fn find_volume(state: &State, name: &str) -> Option<VolumeRef> {
     if state.is_awaited_volume(name) {
         return Some(state.backup_status(name)?.volume.clone());
     }
-    let record = state.used_volume(name).filter(|own| own.confirmed && !own.volume.removing)?;
+    let record =
+        state.used_volume(name).filter(|record| record.confirmed && !record.volume.removing)?;
     Some(state.volume_ref(record))
 }
 

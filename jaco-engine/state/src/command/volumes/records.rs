@@ -122,8 +122,9 @@ impl ApplyWithVolumes {
         }
         let active = tx.view().active_revision(&self.apply.deployment);
         // Another apply may have brought the same content since the admission.
-        let is_new =
-            active.is_some_and(|own| RevisionContent::of(own) != self.apply.content(Some(own)));
+        let is_new = active.is_some_and(|revision| {
+            RevisionContent::of(revision) != self.apply.content(Some(revision))
+        });
         if let Some(request) = self.safety_point
             && (is_new || request == SafetyRequest::Declined)
         {
@@ -156,7 +157,7 @@ pub(super) fn is_unclaimed(state: &State, record: &VolumeRecord) -> bool {
 /// Records that a manifest mounts provisional volumes.
 fn confirm_bindings(tx: &mut Transaction<'_>, deployment: &DeploymentName) {
     let state = tx.view().clone();
-    for record in state.volume_records().filter(|own| own.volume.deployment == *deployment) {
+    for record in state.volume_records().filter(|record| record.volume.deployment == *deployment) {
         if record.is_provisional && !is_unclaimed(&state, record) {
             let confirmed = VolumeRecord { is_provisional: false, ..VolumeRecord::clone(record) };
             tx.put_volume_record(confirmed);
@@ -482,7 +483,10 @@ impl Row for ApplyWithVolumes {
             inactive: optional(m.inactive)?,
             preview: m.preview.map(|spec| from_json("preview", &spec)).transpose()?,
             source: m.source.map(|source| from_json("source", &source)).transpose()?,
-            safety_point: m.safety_point.map(|own| from_json("safety_point", &own)).transpose()?,
+            safety_point: m
+                .safety_point
+                .map(|json| from_json("safety_point", &json))
+                .transpose()?,
             translated_with: m
                 .translated_with
                 .map(|bytes| digest("translated_with", &bytes))

@@ -58,7 +58,7 @@ pub(crate) fn find_missing<'a>(state: &State, volumes: &'a [VolumeRef]) -> Optio
     volumes.iter().find(|volume| {
         state
             .used_volume(&volume.name)
-            .is_some_and(|own| own.condition == StorageCondition::Missing)
+            .is_some_and(|record| record.condition == StorageCondition::Missing)
     })
 }
 
@@ -179,10 +179,16 @@ pub fn plan_failover(
     let incomplete = || "its services also use volumes that are not in its copy".to_owned();
     let record = state.live_volume(&copy.volumes[0].name, &from.name).ok_or_else(incomplete)?;
     let mut group = state.data_group(record);
-    let is_left_out =
-        |own: &mut VolumeRef| copy.find_volume(&own.name).is_none() && state.is_disposable(own);
+    let is_left_out = |member: &mut VolumeRef| {
+        copy.find_volume(&member.name).is_none() && state.is_disposable(member)
+    };
     let emptied: Vec<_> = group.volumes.extract_if(.., is_left_out).collect();
-    if !group.volumes.iter().map(|own| &own.name).eq(copy.volumes.iter().map(|own| &own.name)) {
+    if !group
+        .volumes
+        .iter()
+        .map(|member| &member.name)
+        .eq(copy.volumes.iter().map(|member| &member.name))
+    {
         return Err(incomplete());
     }
     group.volumes.extend(emptied.iter().cloned());

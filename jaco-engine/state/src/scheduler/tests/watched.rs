@@ -210,7 +210,10 @@ fn a_replica_of_a_proven_version_may_complete_during_its_rollout() {
         world.pass_time(Span::secs(10));
         let count_new = |world: &World| {
             let state = world.state();
-            state.replicas().filter(|own| own.is_running() && state.is_current(own)).count()
+            state
+                .replicas()
+                .filter(|replica| replica.is_running() && state.is_current(replica))
+                .count()
         };
         while count_new(&world) < 2 {
             world.step();

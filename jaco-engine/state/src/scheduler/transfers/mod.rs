@@ -234,13 +234,13 @@ fn is_copy_due(state: &State, own: &Node, name: &str, interval: Duration, now: T
 /// Returns whether a new copy of a volume would have other volumes than this one, and can be made.
 fn is_regrouped(state: &State, record: &VolumeRecord, copy: &VolumeCopy) -> bool {
     // These are only in the copies that they ask for themselves, which would replace the others in turn.
-    let counts = |own: &&VolumeRef| !state.is_uncopyable(own) && !state.is_disposable(own);
+    let counts = |volume: &&VolumeRef| !state.is_uncopyable(volume) && !state.is_disposable(volume);
     let group = state.owned_group(record).volumes;
-    let wanted = BTreeSet::from_iter(group.iter().filter(counts).map(|own| &own.name));
-    let copied = BTreeSet::from_iter(copy.volumes.iter().filter(counts).map(|own| &own.name));
+    let wanted = BTreeSet::from_iter(group.iter().filter(counts).map(|volume| &volume.name));
+    let copied = BTreeSet::from_iter(copy.volumes.iter().filter(counts).map(|volume| &volume.name));
 
     let exists = |name: &&String| {
-        state.volume_record(name, record.volume.node).is_some_and(|own| own.has_data())
+        state.volume_record(name, record.volume.node).is_some_and(|stored| stored.has_data())
     };
     wanted != copied && wanted.iter().all(exists)
 }

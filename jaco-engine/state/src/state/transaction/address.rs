@@ -29,7 +29,7 @@ impl Transaction<'_> {
 
         let now = self.at();
         let released = &mut self.state.released_addresses;
-        let expired = released.iter().filter(|(_, own)| now.since(own.at) >= REUSE_DELAY);
+        let expired = released.iter().filter(|(_, address)| now.since(address.at) >= REUSE_DELAY);
         for address in expired.map(|(address, _)| *address).collect::<Vec<_>>() {
             released.remove(&address);
         }

@@ -26,7 +26,7 @@ impl State {
     /// Lists the standing copies of the volumes of a node.
     pub fn standing_copies_from(&self, node: NodeId) -> impl Iterator<Item = &VolumeCopy> {
         self.copies()
-            .filter(move |copy| self.find_copy_source(copy).is_some_and(|own| own.id == node))
+            .filter(move |copy| self.find_copy_source(copy).is_some_and(|source| source.id == node))
     }
 
     /// Returns the state of the writers of a standing copy.
@@ -122,8 +122,8 @@ impl State {
     pub(crate) fn has_left_spare(&self, failover: &Transfer) -> bool {
         let Some(source) = self.node_named(&failover.from) else { return false };
         let volumes =
-            failover.volumes.iter().filter(|own| !failover.operation.emptied().contains(own));
-        let mut records = volumes.filter_map(|own| self.volume_record(&own.name, source.id));
+            failover.volumes.iter().filter(|volume| !failover.operation.emptied().contains(volume));
+        let mut records = volumes.filter_map(|volume| self.volume_record(&volume.name, source.id));
         let is_left = |record: &VolumeRecord| {
             record.spare && record.has_data() && !record.may_retire() && !record.volume.removing
         };

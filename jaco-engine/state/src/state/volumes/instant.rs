@@ -30,7 +30,7 @@ impl State {
 
         let mut members = vec![seed];
         let mut writers = self.list_writers(seed);
-        while let Some(at) = others.iter().position(|(_, own)| !own.is_disjoint(&writers)) {
+        while let Some(at) = others.iter().position(|(_, theirs)| !theirs.is_disjoint(&writers)) {
             let (record, own) = others.swap_remove(at);
             members.push(record);
             writers.extend(own);

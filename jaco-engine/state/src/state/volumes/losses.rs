@@ -36,8 +36,10 @@ impl State {
         let is_named = VolumeName::new(key).is_ok();
         let is_anonymous = key.contains(':');
         let bytes = self.backup_status(&volume.name).map_or(0, |status| status.bytes);
-        let services =
-            self.active_revision(&volume.deployment).into_iter().flat_map(|own| &own.services);
+        let services = self
+            .active_revision(&volume.deployment)
+            .into_iter()
+            .flat_map(|revision| &revision.services);
         let mut written = services.flat_map(|(_, service)| service.schedule.written_data());
         let is_written = written.any(|name| name == volume.name);
         (!is_written, !is_named, !is_anonymous, Reverse(bytes))
@@ -159,6 +161,8 @@ impl State {
             })
             .peekable();
         statuses.peek().is_some()
-            && statuses.all(|own| own.attempted_at < restored_at && self.has_lost_data(&own.volume))
+            && statuses.all(|status| {
+                status.attempted_at < restored_at && self.has_lost_data(&status.volume)
+            })
     }
 }

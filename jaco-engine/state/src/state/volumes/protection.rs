@@ -120,7 +120,7 @@ impl State {
 
         // The command of a dump is part of a revision. Without it, the files are backed up.
         let has_command =
-            of_revision.and_then(|own| own.backup.as_ref()).is_some_and(|b| b.is_dump);
+            of_revision.and_then(|policy| policy.backup.as_ref()).is_some_and(|b| b.is_dump);
         let mut policy = row.policy.clone();
         if let Some(backup) = &mut policy.backup {
             backup.is_dump &= has_command;

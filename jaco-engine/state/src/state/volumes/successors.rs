@@ -23,7 +23,8 @@ impl State {
     /// Returns the newest spare that has succeeded a volume in use.
     pub(crate) fn find_succeeding_spare(&self, used: &VolumeRecord) -> Option<&VolumeRecord> {
         let records = self.volume_records_named(&used.volume.name).map(|record| &**record);
-        let spares = records.filter(|own| own.spare && own.has_data() && !own.volume.removing);
+        let spares =
+            records.filter(|record| record.spare && record.has_data() && !record.volume.removing);
         let successors = spares.filter(|spare| self.has_succeeded(&spare.data_lineage(), used));
         successors.max_by_key(|spare| spare.data_lineage().began_at)
     }

@@ -90,7 +90,9 @@ impl State {
 
         for VolumeRef { id, name, deployment } in filled {
             let replaced = target.and_then(|node| self.volume_on(name, node.id));
-            if self.is_deleting_volumes(deployment) || replaced.is_some_and(|own| own.removing) {
+            if self.is_deleting_volumes(deployment)
+                || replaced.is_some_and(|volume| volume.removing)
+            {
                 let message = format!("{id} is still being deleted");
                 let hint = "try again when `jaco ls` and `jaco volume list` no longer show it";
                 return Err(ApiError::new(ErrorCode::Conflict, message).with("hint", hint));
@@ -128,7 +130,8 @@ impl State {
 
     /// Returns whether a volume is known to be a tmpfs.
     pub(crate) fn is_in_memory(&self, volume: &VolumeRef) -> bool {
-        self.used_volume(&volume.name).is_some_and(|own| own.condition == StorageCondition::Memory)
+        self.used_volume(&volume.name)
+            .is_some_and(|record| record.condition == StorageCondition::Memory)
     }
 
     /// Finds all that is placed with a volume. O(volumes of its node × services).
@@ -218,15 +221,15 @@ impl State {
         // A service may have failed because of the very data that is being replaced.
         let is_missing = |volume: &VolumeRef| {
             self.used_volume(&volume.name)
-                .is_some_and(|own| own.condition == StorageCondition::Missing)
+                .is_some_and(|record| record.condition == StorageCondition::Missing)
         };
         let replaces_data = transfer.operation.is_restore()
             || (transfer.operation.is_failover() && transfer.volumes.iter().any(is_missing))
             || transfer.is_filling_volumes();
         let includes_services = !replaces_data && self.follows(Rules::V0_1_3);
 
-        let has_ended = |own: &ServiceDefinition| {
-            (own.mode == Mode::Job || includes_services) && own.has_ended(replica)
+        let has_ended = |definition: &ServiceDefinition| {
+            (definition.mode == Mode::Job || includes_services) && definition.has_ended(replica)
         };
         replica.is_completed()
             || self.service_of_replica(replica).is_some_and(|s| has_ended(&s.schedule))
@@ -384,7 +387,7 @@ pub fn unbind_from_paths(schedule: &mut ServiceDefinition, are_moved: impl Fn(&s
         let node = constraint.strip_prefix("node.hostname == ");
         let mut paths = volumes
             .iter()
-            .filter(|name| name.split_once(':').is_some_and(|(own, _)| Some(own) == node))
+            .filter(|name| name.split_once(':').is_some_and(|(prefix, _)| Some(prefix) == node))
             .peekable();
         paths.peek().is_none() || !paths.all(|name| are_moved(name))
     });

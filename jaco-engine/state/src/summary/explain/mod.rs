@@ -126,7 +126,7 @@ fn list_advice(problem: &ClusterProblem, subject: &ExplanationSubject) -> Vec<St
     // A lost node also has the recoveries of other deployments.
     let others = problem.remedies.iter().skip(1).filter(|remedy| {
         let both = find_recovered_deployment(&remedy.action).zip(find_deployment(subject));
-        both.is_none_or(|(recovered, own)| recovered == own)
+        both.is_none_or(|(recovered, current)| recovered == current)
     });
     let others = others.map(ToString::to_string);
     std::iter::once(first).chain(others).collect()

@@ -16,9 +16,10 @@ pub(super) fn explain_node(
     let condition = append_reason(status.to_string(), node.reason.as_ref());
     let mut explanation = begin_explanation(&subject, condition);
 
-    let replicas = state.replicas_on(node.id).filter(|own| own.takes_room());
-    let replicas = replicas.filter(|own| is_visible(&own.id.deployment)).count();
-    let volumes = state.local_volumes_on(node.id).filter(|own| is_visible(&own.volume.deployment));
+    let replicas = state.replicas_on(node.id).filter(|replica| replica.takes_room());
+    let replicas = replicas.filter(|replica| is_visible(&replica.id.deployment)).count();
+    let volumes =
+        state.local_volumes_on(node.id).filter(|record| is_visible(&record.volume.deployment));
     explanation.placement.push(format!(
         "it has {} and {}",
         units::count(replicas, "replica"),
@@ -36,7 +37,8 @@ pub(super) fn explain_node(
     }
 
     let events = state.events_after(0);
-    let events = events.filter(|own| own.node == node.name && is_visible(&own.replica.deployment));
+    let events =
+        events.filter(|event| event.node == node.name && is_visible(&event.replica.deployment));
     let events = events.map(|event| (event.at, format!("{} {}", event.replica, event.state)));
     explanation.happened = format_recent(now, events.collect());
     explanation

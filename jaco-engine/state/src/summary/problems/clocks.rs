@@ -56,10 +56,14 @@ impl ClockHistory {
         self.0.retain(|_, reading| elapsed <= reading.received + MAX_REPORT_AGE);
 
         // The majority is right. In a tie, that is a clock that has not jumped.
-        let count_agreeing =
-            |own: &ClockReading| self.0.values().filter(|other| own.agrees_with(other)).count();
-        let reference =
-            self.0.values().rev().max_by_key(|own| (count_agreeing(own), !own.has_jumped()));
+        let count_agreeing = |reading: &ClockReading| {
+            self.0.values().filter(|other| reading.agrees_with(other)).count()
+        };
+        let reference = self
+            .0
+            .values()
+            .rev()
+            .max_by_key(|reading| (count_agreeing(reading), !reading.has_jumped()));
 
         let recorded = &state.monitoring().wrong_clocks;
         let removed = recorded.keys().filter(|node| state.node(**node).is_none());

@@ -54,11 +54,11 @@ impl DigestComparison {
     /// Returns for each node how it differs, if it does.
     fn judge(&self, state: &State, index: u64) -> BTreeMap<NodeId, Option<StateDifference>> {
         let reference = self.find_reference(state);
-        let describe = |own: Digest| {
-            if reference == Some(own) {
+        let describe = |reported: Digest| {
+            if reference == Some(reported) {
                 return None;
             }
-            let others = self.digests.iter().filter(|(_, digest)| **digest != own);
+            let others = self.digests.iter().filter(|(_, digest)| **digest != reported);
             let others = others.map(|(node, _)| *node).collect();
             Some(StateDifference { index, others, is_outvoted: reference.is_some() })
         };
@@ -107,7 +107,7 @@ impl DigestHistory {
 
         // Each record is an entry in the log and leads to another index, which is therefore no news.
         let summarize =
-            |difference: Option<&StateDifference>| difference.map(|own| own.is_outvoted);
+            |difference: Option<&StateDifference>| difference.map(|found| found.is_outvoted);
         verdicts
             .retain(|node, verdict| summarize(verdict.as_ref()) != summarize(recorded.get(node)));
         let changes = verdicts.into_iter();

@@ -175,7 +175,7 @@ impl Symptom {
             {
                 let remedies = effect.problem.remedies.iter();
                 for remedy in
-                    remedies.filter(|own| find_recovered_deployment(&own.action).is_some())
+                    remedies.filter(|remedy| find_recovered_deployment(&remedy.action).is_some())
                 {
                     // A host that is only cut off keeps running its containers.
                     let effect = format!(
@@ -262,7 +262,8 @@ pub fn fold_symptoms(
     let (effects, causes): (Vec<_>, Vec<_>) = all.into_iter().partition(is_effect);
 
     // An effect may have made its cause critical.
-    let mut causes: Vec<_> = causes.into_iter().map(|own| own.absorb_effects(&effects)).collect();
+    let mut causes: Vec<_> =
+        causes.into_iter().map(|cause| cause.absorb_effects(&effects)).collect();
     causes.sort_by_key(urgency);
     causes
 }

@@ -139,7 +139,7 @@ fn list_ways_to_free_data(state: &State, node: &Node) -> Vec<Remedy> {
     }
 
     let volumes: Vec<_> =
-        state.local_volumes_on(node.id).map(|own| state.volume_ref(own)).collect();
+        state.local_volumes_on(node.id).map(|record| state.volume_ref(record)).collect();
     if let Some(main) = state.choose_main_volume(&volumes) {
         let effect = "needs a little free space, stops its services briefly, and frees more once \
                       the previous copy is removed";
@@ -165,7 +165,8 @@ fn check_drain(state: &State, node: &Node, others: &[Symptom], now: Timestamp) -
         return Some(symptom.with_advice("no other node can take them", remedy));
     }
 
-    let is_moving_data = state.transfers().any(|own| own.from == *name && own.is_undecided());
+    let is_moving_data =
+        state.transfers().any(|transfer| transfer.from == *name && transfer.is_undecided());
     if state.load(node.id) == 0 || !node.condition.holds_replicas() || is_moving_data {
         return None;
     }

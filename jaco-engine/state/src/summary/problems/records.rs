@@ -64,14 +64,14 @@ pub(super) fn assess_subject(state: &State, subject: &ProblemSubject) -> Subject
         Subject::Rollout(name) => {
             let rollout = state.deployment(name).and_then(|row| row.rollout.as_ref());
             SubjectHealth::unless_pending(
-                rollout.is_some_and(|own| own.phase == RolloutPhase::Rolling),
+                rollout.is_some_and(|rollout| rollout.phase == RolloutPhase::Rolling),
             )
         }
         Subject::Images(name) => {
             // A changed service has not been checked yet.
             let mut findings = state.updates(name).findings.iter();
-            let is_pending = findings.any(|(service, own)| {
-                own.candidate.is_some() && state.image_finding(name, service).is_none()
+            let is_pending = findings.any(|(service, finding)| {
+                finding.candidate.is_some() && state.image_finding(name, service).is_none()
             });
             let is_checked = EffectiveRules::new(state, name).policy != UpdatePolicy::Off;
             SubjectHealth::unless_pending(is_pending && is_checked)
@@ -93,7 +93,7 @@ pub(super) fn assess_subject(state: &State, subject: &ProblemSubject) -> Subject
             SubjectHealth::Gone
         }
         Subject::Stack { repo, label } => {
-            let stacks = state.repo(repo).map(|own| summary::repos::describe_stacks(state, own));
+            let stacks = state.repo(repo).map(|row| summary::repos::describe_stacks(state, row));
             let stack = stacks.into_iter().flatten().find(|stack| stack.label() == *label);
             match stack.map(|stack| stack.state) {
                 Some(StackState::Queued | StackState::Building) => SubjectHealth::Unknown,
@@ -112,10 +112,11 @@ pub(super) fn assess_subject(state: &State, subject: &ProblemSubject) -> Subject
         Subject::ReplacedData(id) => assess_replaced_data(state, id.as_str()),
         Subject::Volume(id) => {
             // An overdue backup has only begun.
-            let mut backups =
-                state.transfers().filter(|own| own.operation.writes_backup() && !own.has_ended());
-            let is_pending =
-                backups.any(|own| own.volumes.iter().any(|volume| volume.id == id.as_str()));
+            let mut backups = state
+                .transfers()
+                .filter(|transfer| transfer.operation.writes_backup() && !transfer.has_ended());
+            let is_pending = backups
+                .any(|transfer| transfer.volumes.iter().any(|volume| volume.id == id.as_str()));
             SubjectHealth::unless_pending(is_pending)
         }
         _ => SubjectHealth::Healthy,
@@ -151,7 +152,7 @@ fn assess_node(state: &State, node: &Node) -> SubjectHealth {
 
 fn assess_service(state: &State, deployment: &DeploymentName, name: &ServiceName) -> SubjectHealth {
     let services =
-        summary::deployment(state, deployment).map(|own| own.services).unwrap_or_default();
+        summary::deployment(state, deployment).map(|status| status.services).unwrap_or_default();
     let status = services.into_iter().find(|service| service.name == *name);
     let (Some(status), Some(planned)) = (status, state.active_service(deployment, name)) else {
         return SubjectHealth::Gone;
@@ -169,7 +170,7 @@ fn assess_service(state: &State, deployment: &DeploymentName, name: &ServiceName
     }
 
     let wanted =
-        state.replicas_of_service(deployment, name).filter(|own| own.intent == Intent::Run);
+        state.replicas_of_service(deployment, name).filter(|replica| replica.intent == Intent::Run);
     let needed = wanted.count().max(status.desired as usize);
     SubjectHealth::unless_pending((status.running as usize) < needed)
 }
@@ -200,7 +201,7 @@ pub(super) fn continue_record(symptom: &mut Symptom, recorded: &ClusterProblem) 
 pub(super) fn is_established(state: &State, symptom: &Symptom) -> bool {
     let recorded = state.monitoring().find_open(&symptom.problem.id);
     symptom.grace.is_zero()
-        || recorded.is_some_and(|own| own.recovered_at.or(own.ended_at).is_none())
+        || recorded.is_some_and(|problem| problem.recovered_at.or(problem.ended_at).is_none())
 }
 
 /// Lists the open problems that have no symptom, with the health of their subjects.
@@ -242,7 +243,8 @@ pub fn consult_records(state: &State, mut symptoms: Vec<Symptom>, now: Timestamp
         continue_record(symptom, recorded);
         if !symptom.is_failing() {
             let record = monitoring.open.get(&symptom.problem.id);
-            symptom.origin = record.and_then(|own| ProblemSubject::from_id(own.origin.as_ref()?));
+            symptom.origin =
+                record.and_then(|recorded| ProblemSubject::from_id(recorded.origin.as_ref()?));
         }
     }
 

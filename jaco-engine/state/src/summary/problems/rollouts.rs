@@ -45,7 +45,7 @@ impl DeploymentCheck<'_> {
 
     fn is_restored(&self) -> bool {
         let applied = self.state.revision_before_scaling(&self.row.name, self.row.revision);
-        applied.is_some_and(|own| matches!(own.origin, RevisionOrigin::AutoRollback(_)))
+        applied.is_some_and(|revision| matches!(revision.origin, RevisionOrigin::AutoRollback(_)))
     }
 
     pub(super) fn check_rollout(&self) -> Option<Symptom> {
@@ -67,7 +67,7 @@ impl DeploymentCheck<'_> {
             None => self.describe_failure(revision, "was rolled back", &reason, began),
         };
         let undone = self.state.stored_revision(&self.row.name, revision);
-        let effect = match undone.and_then(|own| own.update.as_ref()) {
+        let effect = match undone.and_then(|revision| revision.update.as_ref()) {
             // An apply would install the same images, but without a safety point.
             Some(update) if update.is_abandoned => return Some(symptom),
             Some(_) => "ends this, and keeps the data as it is",
@@ -100,9 +100,10 @@ impl DeploymentCheck<'_> {
             self.state.is_current(replica) && (replica.is_running() || replica.is_completed())
         };
         let replicas = self.state.replicas_of(name);
-        let mut wanted = replicas.filter(|own| own.intent == Intent::Run && own.tick.is_none());
+        let mut wanted =
+            replicas.filter(|replica| replica.intent == Intent::Run && replica.tick.is_none());
         if !has_failed(rollout)
-            || wanted.all(|own| is_settled(own) || self.state.task(&own.id).is_some())
+            || wanted.all(|replica| is_settled(replica) || self.state.task(&replica.id).is_some())
         {
             return None;
         }
@@ -126,20 +127,22 @@ impl DeploymentCheck<'_> {
         let subject = ProblemSubject::Rollout(name.clone());
         let mut title = format!("Revision {revision} of {name} {verdict}");
         let stored = self.state.stored_revision(name, revision);
-        let update = stored.and_then(|own| own.update.as_ref());
+        let update = stored.and_then(|revision| revision.update.as_ref());
         let mut remedies = Vec::from_iter(self.suggest_data_rollback());
         remedies.extend(self.suggest_earlier_data_rollback());
         if let Some(update) = update {
             title =
                 format!("The update of {name} ({}) has failed", units::join(update.builds.keys()));
             if update.is_abandoned {
-                let only =
-                    update.builds.keys().find(|own| self.state.is_excepted_from_updates(name, own));
+                let only = update
+                    .builds
+                    .keys()
+                    .find(|service| self.state.is_excepted_from_updates(name, service));
                 remedies.push(
                     self.suggest_update(only.cloned(), "tries again, once the cause is corrected"),
                 );
             }
-        } else if let Some(commit) = stored.and_then(|own| own.commit.as_ref()) {
+        } else if let Some(commit) = stored.and_then(|revision| revision.commit.as_ref()) {
             title.push_str(&format!(": {commit}"));
         }
         // The code of an error is for scripts.
@@ -179,8 +182,10 @@ impl DeploymentCheck<'_> {
         }
 
         // An image that no node has may be one that only a build delivers.
-        let builds =
-            self.state.replicas_of(&self.row.name).any(|own| own.observed.pull_failures > 0);
+        let builds = self
+            .state
+            .replicas_of(&self.row.name)
+            .any(|replica| replica.observed.pull_failures > 0);
         Some(Remedy::new(choose_apply(self.state, &self.row.name, builds), effect))
     }
 
@@ -200,8 +205,8 @@ impl DeploymentCheck<'_> {
             return Vec::new();
         }
 
-        let is_changed =
-            service.is_none_or(|name| self.list_changed(rollout).any(|(own, _)| own == name));
+        let is_changed = service
+            .is_none_or(|name| self.list_changed(rollout).any(|(changed, _)| changed == name));
         let mut remedies = Vec::new();
         if is_changed {
             remedies.extend(self.suggest_rollback(rollout));
@@ -256,7 +261,8 @@ impl DeploymentCheck<'_> {
     ) -> impl Iterator<Item = (&ServiceName, &StoredService)> {
         let name = &self.row.name;
         let before = self.state.stored_revision(name, rollout.from);
-        let services = self.state.active_revision(name).into_iter().flat_map(|own| &own.services);
+        let services =
+            self.state.active_revision(name).into_iter().flat_map(|revision| &revision.services);
         services.filter(move |(service, new)| {
             let old = before.and_then(|revision| revision.services.get(*service));
             old.is_none_or(|old| old.container != new.container)

@@ -37,8 +37,9 @@ impl DeploymentCheck<'_> {
             return None;
         }
 
-        let replica = run.replica.as_ref().and_then(|id| self.state.replica(id)).map(|own| &**own);
-        let reason = replica.and_then(|own| own.observed.reason.as_ref());
+        let replica =
+            run.replica.as_ref().and_then(|id| self.state.replica(id)).map(|replica| &**replica);
+        let reason = replica.and_then(|replica| replica.observed.reason.as_ref());
         let cause = reason.map(|reason| reason.message.clone()).or_else(|| run.reason.clone());
         let diagnosis =
             ServiceDiagnosis::new(ServiceFault::LastRunFailed, ended_at, cause.unwrap_or_default());

@@ -52,7 +52,9 @@ pub(super) fn check_deployments(state: &State, now: Timestamp) -> Vec<Symptom> {
 
         let first = found.len();
         found.extend(check.check_data_rollback().or_else(|| check.check_rollout()));
-        for (subject, entrance) in entrances.iter().filter(|(_, own)| *own.deployment == row.name) {
+        for (subject, entrance) in
+            entrances.iter().filter(|(_, entrance)| *entrance.deployment == row.name)
+        {
             found.extend(check.check_entrance(subject, entrance, &services));
         }
         found.extend(check.check_ports());
@@ -65,14 +67,16 @@ pub(super) fn check_deployments(state: &State, now: Timestamp) -> Vec<Symptom> {
         check.attribute_to_update(&mut found[first..]);
     }
 
-    for (subject, entrance) in entrances.iter().filter(|(_, own)| own.auth.is_some()) {
+    for (subject, entrance) in entrances.iter().filter(|(_, entrance)| entrance.auth.is_some()) {
         let Some(symptom) = check_authentication(state, subject, entrance, &found, now) else {
             continue;
         };
 
         // It explains the failed requests of the route, but not an outage of its own service.
-        found.retain(|own| own.subject != *subject || own.problem.kind == ProblemKind::RouteDown);
-        if found.iter().all(|own| own.subject != *subject) {
+        found.retain(|symptom| {
+            symptom.subject != *subject || symptom.problem.kind == ProblemKind::RouteDown
+        });
+        if found.iter().all(|symptom| symptom.subject != *subject) {
             found.push(symptom);
         }
     }
@@ -124,7 +128,8 @@ impl DeploymentCheck<'_> {
         all: &'a ServiceSymptoms<'_>,
     ) -> Option<&'a Symptom> {
         let dependency = self.find_deepest_dependency(service, all);
-        let declared = all.iter().find(|(name, own)| **name == dependency && own.is_outage());
+        let declared =
+            all.iter().find(|(name, condition)| **name == dependency && condition.is_outage());
         let presumed = || all.values().find(|other| self.may_have_caused(other, errors));
         declared.map(|(_, symptom)| symptom).or_else(presumed)
     }
@@ -185,7 +190,8 @@ impl DeploymentCheck<'_> {
         // Planned work does not hide a problem that has begun before it.
         let id = self.identify(service).to_string();
         let recorded = self.state.monitoring().find_open(&id);
-        let is_known = recorded.is_some_and(|own| own.recovered_at.or(own.ended_at).is_none());
+        let is_known =
+            recorded.is_some_and(|problem| problem.recovered_at.or(problem.ended_at).is_none());
 
         let of_replicas = self.check_replicas(service, is_known);
         let is_failing = of_replicas.as_ref().is_some_and(Symptom::is_failing);
@@ -278,11 +284,11 @@ impl DeploymentCheck<'_> {
         }
 
         let replica = self.list_wanted(service).next();
-        let reason = replica.and_then(|own| summary::replica(self.state, own).reason);
+        let reason = replica.and_then(|row| summary::replica(self.state, row).reason);
         let cause = reason.map(|reason| reason.message).or_else(|| service.reason.clone());
         let diagnosis =
             ServiceDiagnosis::new(ServiceFault::Down, self.now, cause.unwrap_or_default());
-        let origin = replica.and_then(|own| self.find_blocked_target(own));
+        let origin = replica.and_then(|replica| self.find_blocked_target(replica));
         let mut symptom =
             self.describe(service, diagnosis, replica).with_grace(OUTAGE_GRACE).with_origin(origin);
 
@@ -294,7 +300,7 @@ impl DeploymentCheck<'_> {
             .state
             .monitoring()
             .find_open(id)
-            .is_some_and(|own| own.kind == ProblemKind::CrashLoop);
+            .is_some_and(|problem| problem.kind == ProblemKind::CrashLoop);
         symptom.is_quiet = is_first_start && !has_failed;
         Some(symptom)
     }
@@ -347,7 +353,8 @@ impl DeploymentCheck<'_> {
     ) -> Vec<Remedy> {
         use ServiceFault as Fault;
 
-        let recoveries = replica.map(|own| list_recoveries(self.state, own)).unwrap_or_default();
+        let recoveries =
+            replica.map(|replica| list_recoveries(self.state, replica)).unwrap_or_default();
         if !recoveries.is_empty() || diagnosis.recovered_at.is_some() {
             return recoveries;
         }

@@ -43,7 +43,7 @@ fn check_volume(state: &State, record: &VolumeRecord, now: Timestamp) -> Option<
         describe_spare(state, &volume, record),
     ];
     // Of two that show the same instant, this takes the later one in the list.
-    let newest = candidates.into_iter().flatten().max_by_key(|own| own.instant)?;
+    let newest = candidates.into_iter().flatten().max_by_key(|successor| successor.instant)?;
 
     let title = format!("{} has writes that {} lacks", newest.holder, volume.id);
     let cause = format!(
@@ -95,7 +95,7 @@ fn describe_spare(state: &State, volume: &VolumeRef, record: &VolumeRecord) -> O
     let is_replaced = state
         .find_succeeding_copy(spare)
         .is_some_and(|copy| copy.lineages.of(&volume.name).refers_to(&data))
-        || backup.is_some_and(|own| own.lineage.parent.as_ref() == Some(&data.id));
+        || backup.is_some_and(|covered| covered.lineage.parent.as_ref() == Some(&data.id));
 
     let action = OperatorAction::Adopt { volume: volume.id.clone(), node: node.clone() };
     Some(NewerData {

@@ -129,8 +129,9 @@ impl ProblemTracker {
         let mut previous = std::mem::take(&mut self.timers);
         for id in ids {
             // A problem that has been closed begins anew.
-            let is_valid =
-                |own: &ProblemTimers| own.absent.is_none() || monitoring.find_open(id).is_some();
+            let is_valid = |timers: &ProblemTimers| {
+                timers.absent.is_none() || monitoring.find_open(id).is_some()
+            };
             let mut timers = previous.remove(id).filter(is_valid).unwrap_or(new);
             timers.seen = present.contains(id).then(|| timers.seen.unwrap_or(elapsed));
             self.timers.insert(id.clone(), timers);
@@ -180,7 +181,9 @@ impl ProblemTracker {
 
         let mut changes = Vec::new();
         let record = build_record(symptom, cause, origin, recorded);
-        if recorded.is_none_or(|own| differs(own, &record) || symptom.corrects(&own.problem)) {
+        if recorded
+            .is_none_or(|earlier| differs(earlier, &record) || symptom.corrects(&earlier.problem))
+        {
             changes.push(ProblemChange::Record(record));
         }
 
@@ -207,7 +210,8 @@ fn build_record(
 ) -> OpenProblem {
     // The record keeps only the ids of the effects, which can be filtered for each caller.
     let mut problem = symptom.problem.clone();
-    problem.effect_ids = recorded.map(|own| own.problem.effect_ids.clone()).unwrap_or_default();
+    problem.effect_ids =
+        recorded.map(|earlier| earlier.problem.effect_ids.clone()).unwrap_or_default();
     for id in cause.iter().flat_map(|cause| &cause.problem.effect_ids) {
         if problem.effect_ids.len() < MAX_RECORDED_EFFECTS {
             problem.effect_ids.insert(id.clone());

@@ -156,7 +156,7 @@ impl DeploymentCheck<'_> {
         let period = applied.at..failed.problem.since.after(SUSPICION_TIME);
 
         let mut adopted = Vec::new();
-        for symptom in symptoms.iter().filter(|own| own.origin.is_none()) {
+        for symptom in symptoms.iter().filter(|symptom| symptom.origin.is_none()) {
             let recorded = self.state.monitoring().find_open(&symptom.problem.id);
             let since = recorded.unwrap_or(&symptom.problem).since;
             let is_of_service = matches!(
@@ -169,7 +169,7 @@ impl DeploymentCheck<'_> {
                 adopted.push(symptom.subject.clone());
             }
         }
-        for symptom in symptoms.iter_mut().filter(|own| adopted.contains(&own.root())) {
+        for symptom in symptoms.iter_mut().filter(|symptom| adopted.contains(&symptom.root())) {
             symptom.origin = Some(subject.clone());
         }
     }

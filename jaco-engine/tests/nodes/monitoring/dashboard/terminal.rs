@@ -90,8 +90,9 @@ async fn only_the_page_of_a_deployer_opens_a_terminal_and_it_ends_with_the_sessi
             visitor.status("POST", "sign-out").await;
         }
         // The first `hello` was only the echo.
-        let mut socket =
-            socket.skip_while(|own| std::future::ready(own.as_ref().is_ok_and(Message::is_binary)));
+        let mut socket = socket.skip_while(|message| {
+            std::future::ready(message.as_ref().is_ok_and(Message::is_binary))
+        });
         let reason = socket.next().await.unwrap().unwrap().to_string();
         assert!(reason.contains(ending), "{reason}");
         assert!(socket.next().await.unwrap().unwrap().is_close());

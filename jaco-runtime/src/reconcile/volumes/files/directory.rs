@@ -108,7 +108,7 @@ impl DirectoryVolume<'_> {
     fn scan(&self, fingerprint: &DeliveryFingerprint) -> io::Result<VolumeScan> {
         let mut scan = VolumeScan::default();
         scan_directory(&self.root, Path::new(""), fingerprint, &mut scan)?;
-        let present: BTreeSet<EntryId> = scan.own.values().map(|own| own.id).collect();
+        let present: BTreeSet<EntryId> = scan.own.values().map(|recorded| recorded.id).collect();
         scan.is_written |= !fingerprint.required.is_subset(&present);
         Ok(scan)
     }
@@ -175,12 +175,12 @@ impl DirectoryVolume<'_> {
         for (path, entry) in &sent.entries {
             let id = EntryId::from_sent(path, entry);
             let own = scan.own.get(path);
-            let is_current = own.is_some_and(|own| {
-                own.id == id && FileAccess::from_metadata(&own.status) == entry.access
+            let is_current = own.is_some_and(|recorded| {
+                recorded.id == id && FileAccess::from_metadata(&recorded.status) == entry.access
             });
             let is_changed_by_container = own.is_none() && last.required.contains(&id);
             if !is_current && !is_changed_by_container {
-                self.write_entry(path, entry, own.map(|own| &own.status))?;
+                self.write_entry(path, entry, own.map(|recorded| &recorded.status))?;
             }
         }
         Ok(())
@@ -220,8 +220,9 @@ impl DirectoryVolume<'_> {
 
         // A running container may have written since the scan, so this check comes as late as
         // possible.
-        let is_own =
-            |now: &Metadata| !now.is_dir() && own.is_some_and(|own| is_unchanged(own, now));
+        let is_own = |now: &Metadata| {
+            !now.is_dir() && own.is_some_and(|recorded| is_unchanged(recorded, now))
+        };
         if parent.stat(name)?.as_ref().is_none_or(is_own) {
             self.root.rename(draft, &parent, name)
         } else {

@@ -58,7 +58,7 @@ impl Operator {
         let started = self.site.client().start_drills(&[]).await;
         if self.accept(started).is_some() && self.faults == 0 {
             let has_ended = |drill: &jaco_model::model::Drill| drill.stage == DrillStage::Ended;
-            self.wait_until(|own| own.site.state().drills().all(has_ended)).await?;
+            self.wait_until(|run| run.site.state().drills().all(has_ended)).await?;
         }
         Ok(Attempt::Made)
     }

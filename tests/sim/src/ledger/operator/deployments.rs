@@ -47,13 +47,13 @@ impl Operator {
     /// Waits until the replicas of a deployment do what it asks of them, as far as they can.
     async fn settle(&mut self, name: &DeploymentName) -> Checked {
         let began = self.site.elapsed();
-        self.wait_until(|own| {
-            let state = own.site.state();
+        self.wait_until(|run| {
+            let state = run.site.state();
             let mut replicas = state.replicas_of(name);
             let is_done = replicas.all(|replica| {
                 replica.intent == Intent::Run && replica.is_running() && state.is_current(replica)
             });
-            is_done || own.site.elapsed() - began > Duration::from_secs(12)
+            is_done || run.site.elapsed() - began > Duration::from_secs(12)
         })
         .await?;
 
@@ -213,8 +213,8 @@ impl Operator {
         }
 
         // Only a database that runs throughout has written to all its volumes each time.
-        let is_database = |own: &Self, name: &DeploymentName| {
-            let mut writers = own.list_writers().into_iter();
+        let is_database = |run: &Self, name: &DeploymentName| {
+            let mut writers = run.list_writers().into_iter();
             writers.find(|writer| writer.deployment == name.as_str() && writer.volumes.len() == 2)
         };
         let has_two_volumes = is_database(self, &source).is_some();

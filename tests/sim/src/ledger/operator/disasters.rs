@@ -42,7 +42,9 @@ impl Operator {
         self.destroy_disk_of(self.site.find_host(&node)).await;
         let faults = self.faults;
 
-        for promise in promises.iter().filter(|own| own.point.source == RecoverySource::Copy) {
+        for promise in
+            promises.iter().filter(|promise| promise.point.source == RecoverySource::Copy)
+        {
             // One promotion brings all volumes of a copy, and a failover may have been faster.
             if self.site.state().live_volume(&promise.volume.name, &node).is_some() {
                 self.promote(&promise.volume.id).await?;

@@ -94,7 +94,7 @@ impl Operator {
         let is_backed_up = left.any(|backup| {
             // A volume that a node finds again is called after its name in the engine.
             let stored = backup.find_volume(&volume.id).or(backup.find_volume(&volume.name));
-            let last = stored.and_then(|own| Write::from_size(own.bytes));
+            let last = stored.and_then(|stored| Write::from_size(stored.bytes));
             last.is_some_and(|last| self.writes.descends_from(last, *write))
         });
         is_copied || is_backed_up

@@ -60,7 +60,7 @@ impl Operator {
         self.note(format_args!("{node} loses power"));
         self.faults += 1;
         self.site.switch_off(self.site.find_host(node)).await;
-        self.wait_until(|own| own.site.state().is_down(node)).await?;
+        self.wait_until(|run| run.site.state().is_down(node)).await?;
         self.allow_failovers().await;
         Ok(())
     }
@@ -120,7 +120,7 @@ impl Operator {
         let node = &volume.summary.node;
 
         // A transfer could be reading the volume, which would leave its copy without the file.
-        self.wait_until(|own| own.site.state().transfers().all(|t| t.has_ended())).await?;
+        self.wait_until(|run| run.site.state().transfers().all(|t| t.has_ended())).await?;
         let lost = files::collect(&self.site.locate_volume(node, name));
         let engine = self.site.cluster.host(self.site.find_host(node)).engine().clone();
         if engine.remove_volume(name).await.is_err() {
@@ -148,7 +148,7 @@ impl Operator {
         if self.accept(moves).is_none() {
             return Ok(false);
         }
-        self.wait_until(|own| own.site.state().transfers().all(|t| t.has_ended())).await
+        self.wait_until(|run| run.site.state().transfers().all(|t| t.has_ended())).await
     }
 
     async fn uncordon(&mut self, node: &NodeName) {
@@ -179,7 +179,7 @@ impl Operator {
         let left = self.list_volumes_on(&node).await;
 
         let result = self.site.client().remove_node(&node, false).await;
-        let is_gone = |own: &Self| own.site.state().node_named(&node).is_none();
+        let is_gone = |run: &Self| run.site.state().node_named(&node).is_none();
         if self.accept(result).is_none() || !self.wait_until(is_gone).await? {
             self.uncordon(&node).await;
             return Ok(Attempt::Made);
@@ -208,7 +208,7 @@ impl Operator {
         if restores && let Some(volume) = self.choose(given_up) {
             self.restore(&volume.id).await?;
         }
-        self.wait_until(|own| !own.site.is_listed(at)).await?;
+        self.wait_until(|run| !run.site.is_listed(at)).await?;
         Ok(Attempt::Made)
     }
 
@@ -225,7 +225,7 @@ impl Operator {
 
         self.note(format_args!("{} is switched on", host_name(at)));
         self.site.switch_on(at).await;
-        self.wait_until(|own| own.site.is_whole()).await?;
+        self.wait_until(|run| run.site.is_whole()).await?;
         Ok(Attempt::Made)
     }
 
@@ -234,7 +234,7 @@ impl Operator {
         let result = self.site.join(at).await;
         self.accept(result);
 
-        let is_ready = |own: &Self| own.site.is_up(at) && !own.site.state().is_down(&host_name(at));
+        let is_ready = |run: &Self| run.site.is_up(at) && !run.site.state().is_down(&host_name(at));
         self.wait_until(is_ready).await?;
         self.pass(super::TICK * 4).await?;
         Ok(Attempt::Made)
@@ -261,12 +261,12 @@ impl Operator {
         self.writes.open(|_| true);
         self.backups.note_cluster_restore();
         self.site.restore_cluster(first, backup).await;
-        self.wait_until(|own| own.site.cluster.leader().is_some()).await?;
+        self.wait_until(|run| run.site.cluster.leader().is_some()).await?;
 
         for at in self.site.hosts().filter(|at| *at != first) {
             self.join(at).await?;
         }
-        self.wait_until(|own| own.site.is_whole()).await?;
+        self.wait_until(|run| run.site.is_whole()).await?;
 
         // The restored state may be from before the target was set.
         if self.uses_share {

@@ -98,7 +98,7 @@ impl Operator {
 
     /// Carries out the commands of a run, repairs the hosts, and lets everything expire that may.
     pub(super) async fn work(&mut self) -> Checked<()> {
-        self.wait_until(|own| own.site.is_whole()).await?;
+        self.wait_until(|run| run.site.is_whole()).await?;
         let key = RecoveryKey::generate().recipient().to_string();
         let client = self.site.client();
         client.set_setting("recovery_key", &key).await.expect("the cluster is whole");
@@ -230,7 +230,7 @@ impl Operator {
     /// Lets the services write for some time.
     async fn pass(&mut self, time: Duration) -> Checked<()> {
         let until = self.site.elapsed() + time;
-        self.wait_until(|own| own.site.elapsed() >= until).await?;
+        self.wait_until(|run| run.site.elapsed() >= until).await?;
         Ok(())
     }
 

@@ -52,7 +52,7 @@ impl OpenTransfer {
 
 fn find_service(volume: &str) -> Option<&'static str> {
     let (_, key) = volume.split_once('/')?;
-    VOLUMES.iter().find(|(own, _)| *own == key).map(|(_, service)| *service)
+    VOLUMES.iter().find(|(known, _)| *known == key).map(|(_, service)| *service)
 }
 
 impl Operator {
@@ -112,7 +112,7 @@ impl Operator {
             self.switch_off().await?;
         }
         let is_decided =
-            |own: &Self| own.site.state().transfer(id).is_none_or(|t| !t.is_undecided());
+            |run: &Self| run.site.state().transfer(id).is_none_or(|t| !t.is_undecided());
         if !self.wait_until(is_decided).await? && self.site.is_whole() {
             return Err(Violation {
                 invariant: "a transfer ends while all nodes are up",
@@ -325,7 +325,8 @@ impl Operator {
 
         // Volumes that were deleted, forgotten or given up may have left copies.
         let copied = state.copies().filter(|copy| copy.is_listed()).flat_map(|copy| &copy.volumes);
-        let lost = copied.filter(|own| state.used_volume(&own.name).is_none_or(|r| !r.has_data()));
+        let lost =
+            copied.filter(|volume| state.used_volume(&volume.name).is_none_or(|r| !r.has_data()));
         let Some(volume) = self.choose(lost) else { return Ok(Attempt::Skipped) };
         self.promote(&volume.id).await
     }

@@ -80,7 +80,10 @@ async fn start_cluster() -> Sim {
 
 fn list_containers(sim: &Sim) -> Vec<String> {
     let containers = sim.host(VICTIM).engine().containers().into_iter();
-    containers.filter(|own| own.status.is_alive()).map(|own| own.id).collect()
+    containers
+        .filter(|container| container.status.is_alive())
+        .map(|container| container.id)
+        .collect()
 }
 
 /// Checks one damage, and returns what went wrong.

@@ -124,14 +124,14 @@ impl Ledger {
 
     /// Waits until the service runs and all transfers have ended.
     async fn settle(&mut self) {
-        let is_idle = |own: &Self, at| {
-            own.sim.host(at).state().is_some_and(|state| {
+        let is_idle = |ledger: &Self, at| {
+            ledger.sim.host(at).state().is_some_and(|state| {
                 state.transfers().all(|t| t.has_ended()) && !state.is_down(&host_name(at))
             })
         };
         self.write_for(8_000).await;
-        self.write_until(50, |own| {
-            own.find_writer().is_some() && (0..HOSTS).all(|at| is_idle(own, at))
+        self.write_until(50, |ledger| {
+            ledger.find_writer().is_some() && (0..HOSTS).all(|at| is_idle(ledger, at))
         })
         .await;
     }
@@ -204,13 +204,13 @@ async fn an_old_copy_waits_for_its_promotion_which_survives_a_crash_at_any_step(
             .clone();
         let target = (0..HOSTS).find(|at| host_name(*at) == started.to).unwrap();
         ledger
-            .write_until(1, |own| {
-                own.sim.state(target).transfer(&started.id).is_some_and(|t| t.step >= step)
+            .write_until(1, |ledger| {
+                ledger.sim.state(target).transfer(&started.id).is_some_and(|t| t.step >= step)
             })
             .await;
         ledger.sim.crash(target).await;
         ledger.sim.start(target).await.unwrap();
-        ledger.write_until(50, |own| own.last.0 == target).await;
+        ledger.write_until(50, |ledger| ledger.last.0 == target).await;
         ledger.heal(source).await;
         ledger.settle().await;
         ledger.check_loss(source);
@@ -244,8 +244,9 @@ async fn a_backup_or_a_restore_that_crashes_at_any_step_leaves_the_service_runni
                 };
                 let id = started.unwrap().id().to_string();
                 ledger
-                    .write_until(1, |own| {
-                        own.sim
+                    .write_until(1, |ledger| {
+                        ledger
+                            .sim
                             .state(victim)
                             .transfer(&id)
                             .is_some_and(|t| t.step >= step || t.has_ended())

@@ -42,7 +42,7 @@ async fn a_witness_keeps_the_quorum_but_neither_leads_nor_runs_anything() {
             sleep(SETTLE_TIME).await;
         }
         let nodes = cluster.client(0).nodes().await.unwrap();
-        assert!(nodes.iter().all(|own| own.node.status == NodeStatus::Ready), "{nodes:?}");
+        assert!(nodes.iter().all(|listed| listed.node.status == NodeStatus::Ready), "{nodes:?}");
     }
 }
 

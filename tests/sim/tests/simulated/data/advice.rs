@@ -25,8 +25,9 @@ impl Shop {
         let containers =
             self.site.cluster.hosts().iter().flat_map(|host| host.engine().containers());
         let is_own = |labels: &Labels| labels[label::SERVICE] == service;
-        let running = containers.filter(|own| own.status.is_alive() && is_own(&own.labels));
-        running.map(|own| own.id).collect()
+        let running =
+            containers.filter(|container| container.status.is_alive() && is_own(&container.labels));
+        running.map(|container| container.id).collect()
     }
 }
 
@@ -47,7 +48,10 @@ async fn a_running_job_keeps_the_services_that_it_depends_on() {
         for host in shop.site.cluster.hosts() {
             host.engine().next_pull("app:1", Duration::from_secs(3), Ok(()));
         }
-        shop.wait_until("the database", |state| state.replicas().any(|own| own.is_running())).await;
+        shop.wait_until("the database", |state| {
+            state.replicas().any(|replica| replica.is_running())
+        })
+        .await;
         sleep(Duration::from_secs(head_start + 1)).await;
         let first = shop.list_running("db");
 
@@ -81,7 +85,7 @@ async fn a_removed_route_serves_until_its_successor_is_ready() {
     assert_eq!((count_routes(&shop.site.state()), shop.list_running("api").len()), (2, 1));
     shop.wait_until("the end of the old route", |state| count_routes(state) == 1).await;
     let state = shop.site.state();
-    assert!(state.replicas().any(|own| own.revision == 2 && own.is_running()));
+    assert!(state.replicas().any(|replica| replica.revision == 2 && replica.is_running()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -98,21 +102,22 @@ async fn a_schedule_that_a_clock_jump_has_stopped_is_reported_and_its_remedy_wor
 
     set_clocks(DAY * 20);
     let problems = shop.list_problems_after(70).await;
-    assert!(problems.iter().any(|own| own.kind == ProblemKind::Clock), "{problems:?}");
+    assert!(problems.iter().any(|problem| problem.kind == ProblemKind::Clock), "{problems:?}");
 
     set_clocks(Duration::ZERO);
     let problems = shop.list_problems_after(60).await;
-    let titles = Vec::from_iter(problems.iter().map(|own| (&*own.title, &*own.command)));
+    let titles =
+        Vec::from_iter(problems.iter().map(|problem| (&*problem.title, &*problem.command)));
     assert_eq!(titles, [("The schedule of shop/report does not run", "jaco restart shop/report")]);
 
     shop.client().restart(&name("shop"), &["report".parse().unwrap()]).await.unwrap();
     let restarted = shop.site.now();
     assert_eq!(shop.list_problems_after(70).await, []);
-    let is_new_run = |own: &Replica| {
-        own.observed.state == ReplicaState::Completed
-            && (restarted..shop.site.now()).contains(&own.created_at)
+    let is_new_run = |replica: &Replica| {
+        replica.observed.state == ReplicaState::Completed
+            && (restarted..shop.site.now()).contains(&replica.created_at)
     };
-    assert!(shop.site.state().replicas().any(|own| is_new_run(own)));
+    assert!(shop.site.state().replicas().any(|replica| is_new_run(replica)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -148,7 +153,7 @@ async fn a_failover_names_the_database_and_not_its_scripts() {
 
     let problems = shop.list_problems_after(40).await;
     let title = format!("shop/pgdata has failed over from {node}");
-    assert!(problems.iter().any(|own| own.title == title), "{problems:?}");
+    assert!(problems.iter().any(|problem| problem.title == title), "{problems:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -171,7 +176,7 @@ async fn an_update_of_the_database_during_a_copy_is_no_problem() {
     let shop = Shop::with(&compose, &volumes).await;
 
     for password in 0..6 {
-        let is_copying = |state: &State| state.transfers().any(|own| !own.has_ended());
+        let is_copying = |state: &State| state.transfers().any(|transfer| !transfer.has_ended());
         shop.write("shop/data", &password.to_string());
         shop.wait_until("a copy", is_copying).await;
         compose["services"]["db"]["environment"] = json!({"PASSWORD": password});
@@ -205,7 +210,7 @@ async fn without_a_quorum_a_node_says_who_is_missing_and_offers_no_change() {
     for host in [1, 2] {
         shop.site.switch_on(host).await;
     }
-    let is_recorded = |own: &ClusterProblem| own.kind == ProblemKind::NoLeader;
+    let is_recorded = |problem: &ClusterProblem| problem.kind == ProblemKind::NoLeader;
     shop.wait_until("its record", |state| state.monitoring().closed.iter().any(is_recorded)).await;
 }
 
@@ -260,7 +265,7 @@ async fn a_dry_run_fails_as_its_command_would_and_changes_nothing() {
     let service = "db".parse().unwrap();
     let scale = OperatorAction::Scale { deployment: name("shop"), service, replicas: 2 };
     let warnings = client.dry_run(&scale).await.unwrap();
-    assert!(warnings.iter().any(|own| Hazard::from_warning(own).is_some()), "{warnings:?}");
+    assert!(warnings.iter().any(|warning| Hazard::from_warning(warning).is_some()), "{warnings:?}");
     assert_eq!(shop.site.state().index(), index);
 }
 

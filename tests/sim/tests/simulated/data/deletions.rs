@@ -166,7 +166,7 @@ async fn an_emptied_volume_that_the_engine_keeps_loses_its_mark() {
 
     refuse_removals(&shop, 100);
     shop.client().delete(&name("shop"), true).await.unwrap();
-    shop.wait_until("the trash", |state| state.copies().any(|own| shop.read_copy(own) == "rows"))
+    shop.wait_until("the trash", |state| state.copies().any(|copy| shop.read_copy(copy) == "rows"))
         .await;
     assert!(!mark.exists());
 }

@@ -8,13 +8,15 @@ use super::*;
 impl Shop {
     fn list_containers(&self, deployment: &str) -> Vec<Container> {
         let all = self.site.hosts().flat_map(|at| self.site.cluster.host(at).engine().containers());
-        all.filter(|own| own.labels.get(label::DEPLOYMENT).is_some_and(|own| own == deployment))
-            .collect()
+        all.filter(|container| {
+            container.labels.get(label::DEPLOYMENT).is_some_and(|name| name == deployment)
+        })
+        .collect()
     }
 
     async fn wait_for_drill(&self, stage: DrillStage) {
         let has_stage =
-            |state: &State| state.drill(&name("shop")).is_some_and(|own| own.stage == stage);
+            |state: &State| state.drill(&name("shop")).is_some_and(|drill| drill.stage == stage);
         self.wait_until("a stage of the drill", has_stage).await;
     }
 
@@ -24,7 +26,9 @@ impl Shop {
         let state = self.site.state();
         let copy = name(Drill::DEPLOYMENT);
         assert!(state.deployment(&copy).is_none() && state.volumes_of(&copy).next().is_none());
-        assert!(state.copies().all(|own| own.volumes.iter().all(|own| own.deployment != copy)));
+        assert!(
+            state.copies().all(|kept| kept.volumes.iter().all(|volume| volume.deployment != copy))
+        );
         state.drill(&name("shop")).unwrap().result.clone().unwrap()
     }
 
@@ -139,7 +143,8 @@ async fn a_drill_moves_on_when_its_node_is_drained() {
     let shop = Shop::with(&database(&["data"]), &json!({})).await;
     shop.back_up("shop/data").await;
     shop.client().start_drills(&[]).await.unwrap();
-    let find_restore = |state: &State| state.transfers().find(|own| own.is_undecided()).cloned();
+    let find_restore =
+        |state: &State| state.transfers().find(|transfer| transfer.is_undecided()).cloned();
     while find_restore(&shop.site.state()).is_none() {
         sleep(Duration::from_millis(1)).await;
     }

@@ -8,7 +8,9 @@ impl Shop {
     /// Returns the id of the database's container, and the content of its file `/done`.
     fn inspect_database(&self) -> (String, Option<Vec<u8>>) {
         let engine = self.site.cluster.host(self.locate("shop/data").0).engine();
-        let running = |own: &Container| own.status.is_alive() && own.name.starts_with("jaco.shop.");
+        let running = |container: &Container| {
+            container.status.is_alive() && container.name.starts_with("jaco.shop.")
+        };
         let container = engine.containers().into_iter().find(running).unwrap();
         (container.id.clone(), engine.file(&container.id, "/done"))
     }

@@ -15,7 +15,7 @@ fn nightly() -> Value {
 
 async fn assess(shop: &Shop, id: &str) -> VolumeExposure {
     let all = shop.client().exposure().await.unwrap().volumes;
-    let found = all.iter().find(|own| own.volume.id == id).cloned();
+    let found = all.iter().find(|exposed| exposed.volume.id == id).cloned();
     found.unwrap_or_else(|| panic!("{id} is not among {all:#?}"))
 }
 
@@ -135,7 +135,10 @@ async fn a_scheduled_backup_follows_data_that_no_backup_has() {
     shop.settle().await;
 
     let loss = assess(&shop, "shop/data").await.if_node_lost;
-    assert!(loss.recovery_point().is_some_and(|own| own.taken_at > rejected.taken_at), "{loss:?}");
+    assert!(
+        loss.recovery_point().is_some_and(|point| point.taken_at > rejected.taken_at),
+        "{loss:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -114,9 +114,13 @@ async fn a_failed_migration_stays_failed_through_a_backup_and_a_move() {
 
     let engine = shop.site.cluster.host(shop.locate("shop/data").0).engine();
     let mut containers = engine.containers().into_iter();
-    engine.exit(&containers.find(|own| own.labels[label::SERVICE] == "migrate").unwrap().id, 1);
-    let has_failed =
-        |state: &State| state.replicas().any(|own| own.observed.state == ReplicaState::Failed);
+    engine.exit(
+        &containers.find(|container| container.labels[label::SERVICE] == "migrate").unwrap().id,
+        1,
+    );
+    let has_failed = |state: &State| {
+        state.replicas().any(|replica| replica.observed.state == ReplicaState::Failed)
+    };
     shop.wait_until("the failure", has_failed).await;
 
     let data = shop.volume("shop/data");

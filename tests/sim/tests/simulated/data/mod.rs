@@ -127,8 +127,14 @@ impl Shop {
             assert!(
                 began.elapsed() < WAIT_TIMEOUT,
                 "waited in vain for {goal}: {:#?}\n{:#?}",
-                Vec::from_iter(state.replicas().map(|own| (&own.id, &own.observed.reason))),
-                Vec::from_iter(state.transfers().map(|own| (own.kind(), own.phase, &own.reason))),
+                Vec::from_iter(
+                    state.replicas().map(|replica| (&replica.id, &replica.observed.reason))
+                ),
+                Vec::from_iter(state.transfers().map(|transfer| (
+                    transfer.kind(),
+                    transfer.phase,
+                    &transfer.reason
+                ))),
             );
             sleep(POLL_INTERVAL).await;
             self.site.connect();
@@ -190,7 +196,10 @@ impl Shop {
             let engine = self.site.cluster.host(at).engine();
             let running = engine.containers().into_iter().filter(|container| {
                 container.status == ContainerStatus::Running
-                    && container.labels.get(label::DEPLOYMENT).is_some_and(|own| own == deployment)
+                    && container
+                        .labels
+                        .get(label::DEPLOYMENT)
+                        .is_some_and(|name| name == deployment)
             });
             for mount in running.flat_map(|container| engine.mounts(&container.id)) {
                 if let MountSource::Volume { name, .. } = &mount.source

@@ -226,7 +226,9 @@ async fn a_host_without_its_data_directory_gets_the_networks_of_the_backup() {
     let list_blocks = async |shop: &Shop| {
         let networks = shop.site.cluster.host(2).engine().networks(&Labels::new()).await.unwrap();
         Vec::from_iter(
-            networks.iter().map(|own| (own.name.clone(), own.labels[label::SUBNET].clone())),
+            networks
+                .iter()
+                .map(|network| (network.name.clone(), network.labels[label::SUBNET].clone())),
         )
     };
     let expected = list_blocks(&shop).await;
@@ -259,7 +261,7 @@ async fn a_copy_that_was_incomplete_at_the_time_of_the_backup_is_found() {
     // The first update is too short for polling.
     let leader = shop.site.cluster.host(shop.site.cluster.leader().unwrap());
     let mut states = leader.membership().unwrap().state.subscribe();
-    let begun = states.wait_until(|state| state.copies().any(|own| own.taken_at.is_none()));
+    let begun = states.wait_until(|state| state.copies().any(|copy| copy.taken_at.is_none()));
     tokio::time::timeout(WAIT_TIMEOUT, begun).await.unwrap().unwrap();
 
     shop.assert_copy_survives(shop.site.back_up_cluster().unwrap()).await;
@@ -283,5 +285,5 @@ async fn a_restore_of_the_replaced_data_names_the_backup_of_its_successor() {
     let plan = shop.volume(DATA).plan_restore(&RestoreOptions::new()).await.unwrap();
 
     let option = format!("`--at {}`", successor.taken_at);
-    assert!(plan.warnings.iter().any(|own| own.contains(&option)), "{:?}", plan.warnings);
+    assert!(plan.warnings.iter().any(|warning| warning.contains(&option)), "{:?}", plan.warnings);
 }

@@ -67,7 +67,8 @@ async fn a_promotion_does_not_bring_back_what_a_restore_has_replaced() {
     let engine = shop.site.cluster.host(shop.locate("shop/data").0).engine();
     engine.remove_behind(&engine.containers()[0].id);
     engine.remove_volume("jaco_shop_data").await.unwrap();
-    shop.wait_until("the loss", |state| state.volume_records().all(|own| !own.has_data())).await;
+    shop.wait_until("the loss", |state| state.volume_records().all(|record| !record.has_data()))
+        .await;
     sleep(Duration::from_secs(90)).await;
 
     let promotion = shop.volume("shop/data").start_promotion(&PromoteOptions::new()).await;
@@ -166,7 +167,7 @@ async fn the_place_of_lost_data_is_not_listed_as_a_volume_in_use() {
 
     let volumes = shop.client().volume_details(false).await.unwrap();
 
-    assert_eq!(Vec::from_iter(volumes.iter().map(|own| own.state)), [VolumeState::Missing]);
+    assert_eq!(Vec::from_iter(volumes.iter().map(|volume| volume.state)), [VolumeState::Missing]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -188,7 +189,8 @@ async fn a_spare_does_not_share_the_trash_of_a_volume_that_was_in_use() {
     shop.delete(true).await;
 
     let trash = shop.client().trash().await.unwrap();
-    let spare = trash.iter().find(|own| own.node == "b" && own.find_volume("shop/data").is_some());
+    let spare =
+        trash.iter().find(|copy| copy.node == "b" && copy.find_volume("shop/data").is_some());
     assert_eq!(spare.unwrap().reason.as_deref(), Some("it was a spare"), "{trash:#?}");
     assert!(!spare.unwrap().was_in_use);
 }

@@ -85,7 +85,8 @@ async fn wait_for_phase(git: &RepoSite, phase: Phase) {
             let leader = git.site.cluster.host(git.site.cluster.leader().unwrap());
             let mut states = leader.membership().unwrap().state.subscribe();
             let version = states.newest().repo(&git.repo).unwrap().version + count;
-            let written = states.wait_until(|own| own.repo(&git.repo).unwrap().version >= version);
+            let written =
+                states.wait_until(|state| state.repo(&git.repo).unwrap().version >= version);
             tokio::time::timeout(POLLS, written).await.unwrap().unwrap();
         }
     }

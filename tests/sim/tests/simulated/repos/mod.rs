@@ -45,10 +45,11 @@ async fn configure(git: &RepoSite, options: RepoOptions) {
 
 fn list_containers(git: &RepoSite) -> BTreeSet<String> {
     let hosts = git.site.cluster.hosts().iter();
-    let all =
-        hosts.flat_map(|host| host.engine().containers().into_iter().map(move |own| (host, own)));
-    let alive = all.filter(|(_, own)| own.status.is_alive());
-    alive.map(|(host, own)| format!("{} {}", host.name(), own.id)).collect()
+    let all = hosts.flat_map(|host| {
+        host.engine().containers().into_iter().map(move |container| (host, container))
+    });
+    let alive = all.filter(|(_, container)| container.status.is_alive());
+    alive.map(|(host, container)| format!("{} {}", host.name(), container.id)).collect()
 }
 
 /// Returns a deployment's manifest with its secrets.

@@ -63,7 +63,8 @@ async fn a_hazard_waits_for_an_operator_with_one_message() {
     let state = git.site.state();
     let queued =
         state.monitoring().targets["ops"].outbox.iter().filter_map(QueuedMessage::as_problem);
-    let messages = Vec::from_iter(queued.filter(|own| own.problem.kind == ProblemKind::Repository));
+    let messages =
+        Vec::from_iter(queued.filter(|message| message.problem.kind == ProblemKind::Repository));
     let [message] = messages[..] else { panic!("{messages:#?}") };
     assert_eq!(message.problem.command, "jaco repo sync infra shop --allow volume-detached");
     let last = git.forge.list_statuses().pop().unwrap();
@@ -160,7 +161,7 @@ async fn deleted_files_disappear_and_data_lies_in_a_volume() {
     assert_eq!(show(&git, "shop").await, without_file);
 
     let volumes = git.site.client().volume_details(false).await.unwrap();
-    let volumes = Vec::from_iter(volumes.iter().map(|own| (own.id.as_str(), own.kind)));
+    let volumes = Vec::from_iter(volumes.iter().map(|volume| (volume.id.as_str(), volume.kind)));
     assert_eq!(volumes, [("shop/./data", jaco_model::model::VolumeKind::Directory)]);
 }
 

@@ -80,7 +80,7 @@ async fn a_preview_gets_secrets_only_by_permission() {
 async fn a_branch_can_neither_clone_nor_replace_another_deployment() {
     let options = with_previews().with_preview_paths(["shop"]).with_preview_data(true);
     let files =
-        [SHOP, "payroll/compose.yaml", "shop-fix-b/compose.yaml"].map(|own| (own, DATABASE));
+        [SHOP, "payroll/compose.yaml", "shop-fix-b/compose.yaml"].map(|path| (path, DATABASE));
     let git = start(options, &files).await;
     let before = list_containers(&git);
 

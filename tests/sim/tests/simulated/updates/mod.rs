@@ -70,14 +70,14 @@ impl Shop {
     async fn fail_update(&mut self) {
         let digest = self.publish(APPLICATION);
         self.try_update(UpdateOptions::new()).await.unwrap();
-        let crash = |own: &UpdateSite| {
-            for (at, container) in own.list_containers("web") {
-                let engine = own.site.cluster.host(at).engine();
+        let crash = |shop: &UpdateSite| {
+            for (at, container) in shop.list_containers("web") {
+                let engine = shop.site.cluster.host(at).engine();
                 if engine.find_image(&container.id).ends_with(&digest) {
                     engine.exit(&container.id, 1);
                 }
             }
-            own.is_healthy()
+            shop.is_healthy()
         };
         assert!(self.wait_until(crash).await, "{}", self.explain());
     }
@@ -104,11 +104,14 @@ impl Shop {
     }
 
     fn image(&self, service: &str) -> ImageUpdate {
-        self.describe().images.into_iter().find(|own| own.service.as_str() == service).unwrap()
+        self.describe().images.into_iter().find(|image| image.service.as_str() == service).unwrap()
     }
 
     fn list_ids(&self, service: &str) -> Vec<(usize, String)> {
-        self.list_containers(service).into_iter().map(|(at, own)| (at, own.id)).collect()
+        self.list_containers(service)
+            .into_iter()
+            .map(|(at, container)| (at, container.id))
+            .collect()
     }
 
     /// Sets the clocks forward, and lets the leader do what has become due.
@@ -123,8 +126,8 @@ impl Shop {
         let mut problems = self.list_problems().await;
         problems.retain(|problem| problem.deployments.contains(&self.shop));
         assert!(problems.len() <= 1, "{problems:#?}");
-        let describe = |own: jaco_model::model::ClusterProblem| {
-            format!("{}: {}: {}", own.title, own.cause, own.command)
+        let describe = |problem: jaco_model::model::ClusterProblem| {
+            format!("{}: {}: {}", problem.title, problem.cause, problem.command)
         };
         problems.pop().map(describe).unwrap_or_default()
     }

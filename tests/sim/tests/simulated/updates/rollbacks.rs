@@ -38,7 +38,7 @@ async fn a_promotion_does_not_bring_back_the_damaged_database() {
     shop.update().await;
     let done = shop.roll_back().await;
     shop.client().delete(&shop.shop, false).await.unwrap();
-    let is_deleted = |own: &UpdateSite| own.site.state().deployment(&own.shop).is_none();
+    let is_deleted = |shop: &UpdateSite| shop.site.state().deployment(&shop.shop).is_none();
     assert!(shop.wait_until(is_deleted).await, "{}", shop.explain());
     let data = shop.client().volume("shop/data");
     data.forget(&ForgetVolumeOptions::new()).await.unwrap();

@@ -63,7 +63,7 @@ async fn an_update_is_refused_while_data_is_out_of_reach() {
     let home = shop.find_home();
     let at = shop.site.find_host(&home);
     shop.site.switch_off(at).await;
-    shop.wait_until(|own| own.site.state().is_down(&home)).await;
+    shop.wait_until(|shop| shop.site.state().is_down(&home)).await;
     shop.publish(APPLICATION);
 
     let refusal = shop.try_update(UpdateOptions::new()).await.unwrap_err();
@@ -138,7 +138,7 @@ async fn a_deletion_during_an_update_leaves_no_unfinished_copy() {
         .subscribe();
     states.wait_until(|state| state.transfers().next().is_some()).await.unwrap();
     shop.client().delete(&shop.shop, false).await.unwrap();
-    assert!(shop.wait_until(|own| own.site.state().deployments().next().is_none()).await);
+    assert!(shop.wait_until(|shop| shop.site.state().deployments().next().is_none()).await);
 
     assert_eq!((shop.last_good_row, shop.site.state().transfers().count()), (None, 0));
     assert!(shop.site.state().copies().all(|copy| copy.role != CopyRole::Temporary));

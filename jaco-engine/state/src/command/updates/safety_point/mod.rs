@@ -131,7 +131,8 @@ pub(super) fn extend(tx: &mut Transaction<'_>, name: &DeploymentName) {
 
 /// Gives a pending safety point a rollout, which may lack replicas to replace.
 fn require_rollout(tx: &mut Transaction<'_>, name: &DeploymentName) {
-    if let Some(from) = tx.view().updates(name).pending.as_ref().map(|own| own.point.revision)
+    if let Some(from) =
+        tx.view().updates(name).pending.as_ref().map(|pending| pending.point.revision)
         && let Some(row) = tx.view().deployment(name).filter(|row| !is_rolling_out(row)).cloned()
     {
         open_rollout(tx, &row, from);
@@ -223,13 +224,13 @@ fn expire_surplus(tx: &mut Transaction<'_>, name: &DeploymentName) {
     let now = tx.at();
     let points = state.updates(name).points.iter().rev();
     let implied =
-        points.filter(|own| own.is_implied && !was_rolled_back(&state, name, own.guarded));
+        points.filter(|point| point.is_implied && !was_rolled_back(&state, name, point.guarded));
     for surplus in implied.skip(MAX_IMPLIED_POINTS) {
         for part in &surplus.parts {
             // A copy without an expiry has become the last copy of its data.
             tx.edit_copy(&part.copy, |copy| copy.expires_at = copy.expires_at.min(Some(now)));
         }
-        tx.edit_updates(name, |record| record.points.retain(|own| own != surplus));
+        tx.edit_updates(name, |record| record.points.retain(|point| point != surplus));
     }
 }
 
@@ -247,7 +248,9 @@ pub(in crate::command) fn discard_copies(tx: &mut Transaction<'_>, name: &Deploy
     edit_pending(tx, name, |pending| *pending = PendingSafetyPoint { point, ..Default::default() });
 
     for part in &old.point.parts {
-        for transfer in state.transfers().filter(|own| own.copy == part.copy && !own.has_ended()) {
+        for transfer in
+            state.transfers().filter(|transfer| transfer.copy == part.copy && !transfer.has_ended())
+        {
             transfers::fail(tx, transfer.clone(), "the safety point is no longer needed");
         }
         tx.discard_copy(&part.copy, DeletionCause::Temporary);
@@ -264,7 +267,9 @@ pub(super) fn cancel(tx: &mut Transaction<'_>, name: &DeploymentName) {
     let state = tx.view().clone();
     discard_copies(tx, name);
     tx.edit_updates(name, |record| record.pending = None);
-    for replica in state.replicas_of(name).filter(|own| state.find_safety_hold(own).is_some()) {
+    for replica in
+        state.replicas_of(name).filter(|replica| state.find_safety_hold(replica).is_some())
+    {
         withdraw_replica(tx, replica, true);
     }
 }

@@ -48,7 +48,7 @@ fn a_pending_point_starts_over_without_disturbing_other_transfers() {
     rows.change(|tx| discard_copies(tx, &shop));
     assert_eq!(rows.describe_copy("7"), "deleted");
     assert_eq!(
-        transfers.map(|own| rows.state.transfer(&own.id).unwrap().has_ended()),
+        transfers.map(|transfer| rows.state.transfer(&transfer.id).unwrap().has_ended()),
         [true, false]
     );
     let point = &rows.state.updates(&shop).pending.as_ref().unwrap().point;

@@ -154,7 +154,9 @@ fn may_have_backup(state: &State, record: &VolumeRecord) -> bool {
     if state.follows(Rules::V0_1_3) {
         let mut restores =
             state.transfers().filter(|t| t.operation.is_recovery() && t.is_undecided());
-        if restores.any(|restore| restore.volumes.iter().any(|own| own.name == volume.name)) {
+        if restores
+            .any(|restore| restore.volumes.iter().any(|restored| restored.name == volume.name))
+        {
             return true;
         }
 

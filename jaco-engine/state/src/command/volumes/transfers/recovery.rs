@@ -24,11 +24,12 @@ pub(super) fn end_rest_of_application(tx: &mut Transaction<'_>, failed: &Transfe
     }
 
     let state = tx.view().clone();
-    let is_owned = |own: &VolumeRef| failed.volumes.iter().any(|v| v.deployment == own.deployment);
+    let is_owned =
+        |volume: &VolumeRef| failed.volumes.iter().any(|v| v.deployment == volume.deployment);
     let rest = state.transfers().filter(|other| {
         let may_end = other.is_undecided() && other.phase != TransferPhase::Installing;
         let replaces_data =
-            other.volumes.iter().all(|own| is_owned(own) && !state.has_lost_data(own));
+            other.volumes.iter().all(|volume| is_owned(volume) && !state.has_lost_data(volume));
         other.operation.holds_clients() && other.id != failed.id && may_end && replaces_data
     });
 

@@ -370,7 +370,8 @@ fn describe_new_volume(state: &State, volume: &VolumeRef, node: NodeId) -> Volum
 /// replaced.
 fn consume_copy(tx: &mut Transaction<'_>, transfer: &Transfer) {
     // A restore may take only some of the volumes in an existing copy.
-    let is_left = |own: &VolumeRef| transfer.volumes.iter().all(|volume| volume.name != own.name);
+    let is_left =
+        |copied: &VolumeRef| transfer.volumes.iter().all(|volume| volume.name != copied.name);
     let has_rest = matches!(transfer.operation, TransferOperation::Reinstate { .. })
         && tx.view().copy(&transfer.copy).is_some_and(|copy| copy.volumes.iter().any(is_left));
     if has_rest {

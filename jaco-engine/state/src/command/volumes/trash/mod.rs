@@ -159,7 +159,7 @@ impl PurgeVolumes {
         let is_named = |name: &String| volume.id == name.as_str() || *name == volume.name;
         volume.deployment == self.deployment
             && self.volume.as_ref().is_none_or(is_named)
-            && self.node.as_ref().is_none_or(|own| own == node)
+            && self.node.as_ref().is_none_or(|selected| selected == node)
     }
 
     /// Returns whether it deletes a copy. A copy is deleted whole, so it must name all its volumes.

@@ -163,7 +163,7 @@ impl State {
             Some(record) if record.confirmed => Some(record.data_lineage()),
             _ => self
                 .list_complete_copies(name)
-                .find_map(|own| own.last_lineages.0.get(name).cloned()),
+                .find_map(|copy| copy.last_lineages.0.get(name).cloned()),
         }
     }
 
@@ -177,7 +177,7 @@ impl State {
 
         // Lineages are read from disks, so they may form a cycle.
         let mut line = iter::successors(Some(data), find_parent).take(known.len() + 1);
-        line.any(|own| own.refers_to(ancestor))
+        line.any(|lineage| lineage.refers_to(ancestor))
     }
 
     /// Lists the deleted volumes that their node must still move into the trash with this id.

@@ -232,8 +232,14 @@ fn an_automatic_rollback_blames_the_failed_revision_and_advises_no_other() {
     watch.deploy("shop", "v2");
     watch.world.deploy("shop", &[("web", service(1), "bad")]);
     watch.world.settle(&["bad"]);
-    let replica =
-        watch.world.state().replicas().find(|own| own.revision == 3).unwrap().id.to_string();
+    let replica = watch
+        .world
+        .state()
+        .replicas()
+        .find(|replica| replica.revision == 3)
+        .unwrap()
+        .id
+        .to_string();
     watch.world.enter(&replica, ReplicaState::Failed, "exited with code 1");
     watch.settle();
 

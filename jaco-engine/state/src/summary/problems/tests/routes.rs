@@ -16,8 +16,14 @@ fn an_automatic_rollback_that_removes_a_password_says_so_until_the_next_apply() 
     route.options.basic_auth.insert("ann".to_owned(), sealed(b"secret"));
     watch.world.deploy_with("shop", &[("web", service(1), "bad")], vec![route.clone()]);
     watch.world.settle(&["bad"]);
-    let replica =
-        watch.world.state().replicas().find(|own| own.revision == 3).unwrap().id.to_string();
+    let replica = watch
+        .world
+        .state()
+        .replicas()
+        .find(|replica| replica.revision == 3)
+        .unwrap()
+        .id
+        .to_string();
     watch.world.enter(&replica, ReplicaState::Failed, "exited with code 1");
     watch.settle();
     watch.world.pass_time(Span::secs(2 * 86_400));

@@ -77,8 +77,9 @@ fn lose_shop_host(testbed: &mut Testbed<'_>, project: &Project, disaster: Disast
     }
     (0..copies).try_for_each(|_| wait_for_fresh_copy(fleet, "orders/pgdata"))?;
     if disaster == Disaster::PulledPlugDuringDump {
-        let is_dumping =
-            |own: &&serde_json::Value| own["kind"] == "dump" && own["phase"] == "archiving";
+        let is_dumping = |transfer: &&serde_json::Value| {
+            transfer["kind"] == "dump" && transfer["phase"] == "archiving"
+        };
         wait_for_row(fleet, witness, &["volume", "transfers"], is_dumping)?;
     }
 
@@ -89,10 +90,10 @@ fn lose_shop_host(testbed: &mut Testbed<'_>, project: &Project, disaster: Disast
         pull_plug(fleet, source)?;
     }
     // Containers outlive their engine, so an earlier order proves nothing.
-    wait_for_row(fleet, witness, &["volume", "transfers"], |own| {
-        own["kind"] == "failover"
-            && own["phase"] == "retiring"
-            && own.to_string().contains("pgdata")
+    wait_for_row(fleet, witness, &["volume", "transfers"], |transfer| {
+        transfer["kind"] == "failover"
+            && transfer["phase"] == "retiring"
+            && transfer.to_string().contains("pgdata")
     })?;
     place_order(fleet)?;
     let outage = began.elapsed();

@@ -165,7 +165,9 @@ pub(crate) fn the_example_stack_returns_from_a_bucket_after_the_loss_of_all_host
         Timeout::LONG,
         "the end of the backup",
         &["volume", "transfers"],
-        |all| all.as_array().is_some_and(|all| all.iter().all(|own| own["phase"] == "done")),
+        |all| {
+            all.as_array().is_some_and(|all| all.iter().all(|transfer| transfer["phase"] == "done"))
+        },
     )?;
     project.assert_untouched("db", &before)?;
 

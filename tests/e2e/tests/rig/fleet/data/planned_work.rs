@@ -110,8 +110,9 @@ fn carry_out(
         if !is_long {
             return Ok(());
         }
-        let is_open =
-            |own: &&serde_json::Value| own["kind"] == "failover" && own["phase"] == "retiring";
+        let is_open = |transfer: &&serde_json::Value| {
+            transfer["kind"] == "failover" && transfer["phase"] == "retiring"
+        };
         let failover = wait_for_row(fleet, witness, &["volume", "transfers"], is_open)?;
         assert!(failover["reason"].to_string().contains("no writes are lost"), "{failover}");
         Outcome::Ok(())

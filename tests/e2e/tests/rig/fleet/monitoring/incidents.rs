@@ -45,7 +45,8 @@ pub(super) fn wait_for_problem(
     let problem = until(Timeout(limit), id, || {
         let all = fleet.cli(0).json(&["problems"]).map_err(|error| error.to_string())?;
         let mut problems = all.as_array().into_iter().flatten();
-        let found = problems.find(|own| own["id"] == id && text(own, "cause").contains(cause));
+        let found =
+            problems.find(|problem| problem["id"] == id && text(problem, "cause").contains(cause));
         found.cloned().ok_or_else(|| all.to_string())
     })?;
     let shown =

@@ -47,7 +47,9 @@ impl Webhook {
         let log = fs::read_to_string(self.0.log()).unwrap_or_default();
         let messages = log.lines().filter_map(|line| line.parse::<Value>().ok());
         let messages = messages.filter(|message| message["data"]["id"] != "test");
-        messages.map(|own| format!("{} {}", text(&own, "type"), text(&own["data"], "id"))).collect()
+        messages
+            .map(|message| format!("{} {}", text(&message, "type"), text(&message["data"], "id")))
+            .collect()
     }
 
     /// Waits for the message about a problem, and returns its link.
@@ -55,7 +57,10 @@ impl Webhook {
         self.wait_for("opened", id)?;
         let log = fs::read_to_string(self.0.log())?;
         let mut messages = log.lines().filter_map(|line| line.parse::<Value>().ok());
-        Ok(text(&messages.find(|own| own["data"]["id"] == id).unwrap_or_default(), "incident_url"))
+        Ok(text(
+            &messages.find(|message| message["data"]["id"] == id).unwrap_or_default(),
+            "incident_url",
+        ))
     }
 
     pub(super) fn wait_for(&self, kind: &str, id: &str) -> Outcome {

@@ -41,18 +41,21 @@ impl Shop {
     /// Waits for the return of a failover's source, and checks that every report
     /// admits a loss of more than a minute.
     async fn assert_loss_is_corrected(&self) {
-        self.wait_until("the return", |state| state.transfers().all(|own| own.has_ended())).await;
+        self.wait_until("the return", |state| {
+            state.transfers().all(|transfer| transfer.has_ended())
+        })
+        .await;
         self.settle().await;
 
         let state = self.site.state();
-        let failover = state.transfers().find(|own| own.operation.is_failover()).unwrap();
+        let failover = state.transfers().find(|transfer| transfer.operation.is_failover()).unwrap();
         let report = failover.reason.clone().unwrap();
         assert!(report.contains("up to 1m ") && report.contains("kept running"), "{report}");
 
         let events = self.client().audit_log(&AuditQuery::default()).await.unwrap();
         let events: Vec<_> = events.try_collect().await.unwrap();
         let problems = self.client().problems().await.unwrap();
-        let open = Vec::from_iter(problems.iter().filter(|own| own.recovered_at.is_none()));
+        let open = Vec::from_iter(problems.iter().filter(|problem| problem.recovered_at.is_none()));
         let status = self.client().status(&StatusQuery::default()).await.unwrap();
         for shown in [format!("{events:?}"), format!("{open:?}"), format!("{status:?}")] {
             assert!(shown.contains(&report), "{shown}");
@@ -110,7 +113,8 @@ async fn list_announced_losses(change: impl FnOnce(&Path, SystemTime)) -> Vec<St
 
     let state = shop.site.state();
     let outbox = &state.monitoring().targets["ops"].outbox;
-    let problems = outbox.iter().filter_map(QueuedMessage::as_problem).map(|own| &own.problem);
+    let problems =
+        outbox.iter().filter_map(QueuedMessage::as_problem).map(|message| &message.problem);
     let failovers = problems.filter(|problem| problem.kind == ProblemKind::Failover);
     let causes = Vec::from_iter(failovers.map(|problem| problem.cause.clone()));
 
@@ -226,7 +230,10 @@ impl Shop {
     async fn remove_old_data(&mut self, node: &NodeName) {
         let at = self.site.find_host(node);
         self.site.switch_on(at).await;
-        self.wait_until("the return", |state| state.transfers().all(|own| own.has_ended())).await;
+        self.wait_until("the return", |state| {
+            state.transfers().all(|transfer| transfer.has_ended())
+        })
+        .await;
 
         let state = self.site.state();
         if let Some(diverged) = state.copies().find(|copy| copy.role == CopyRole::Diverged) {

@@ -44,7 +44,7 @@ impl LateReport {
     async fn assert_copy_is_dated_before_first_missing_write(&self) {
         let Self { shop, copy, delay, .. } = self;
         let last_write = Timestamp(shop.read_copy(copy).parse().unwrap());
-        let is_reported = |own: &VolumeCopy| own.attempted_at > last_write;
+        let is_reported = |copy: &VolumeCopy| copy.attempted_at > last_write;
         shop.wait_until("the report", |state| state.copy(&copy.id).is_some_and(is_reported)).await;
 
         let state = shop.site.state();

@@ -59,7 +59,7 @@ impl Shop {
     async fn wait_until_all_run_without(&self, node: &NodeName) {
         self.wait_until("the failover", |state| {
             let mut replicas = state.replicas();
-            replicas.all(|own| own.is_running() && state.node_name(own.node) != *node)
+            replicas.all(|replica| replica.is_running() && state.node_name(replica.node) != *node)
         })
         .await;
     }
@@ -106,7 +106,10 @@ async fn a_whole_application_fails_over_with_its_anonymous_volumes() {
         assert_eq!(shop.read(id), id);
 
         shop.site.switch_on(shop.site.find_host(&node)).await;
-        shop.wait_until("the return", |state| state.transfers().all(|own| own.has_ended())).await;
+        shop.wait_until("the return", |state| {
+            state.transfers().all(|transfer| transfer.has_ended())
+        })
+        .await;
         sleep(seconds(10)).await;
     }
 }
@@ -197,7 +200,7 @@ async fn a_promotion_takes_the_last_writes_from_a_node_without_its_engine() {
 
     shop.site.cluster.host(at).engine().disconnect();
     shop.wait_until("the loss of the engine", |state| {
-        state.node_named(&node).is_some_and(|own| own.condition == NodeCondition::Degraded)
+        state.node_named(&node).is_some_and(|row| row.condition == NodeCondition::Degraded)
     })
     .await;
     sleep(seconds(200)).await;
@@ -255,14 +258,20 @@ async fn a_vanished_volume_that_returns_in_time_is_used_again() {
     let (at, _) = shop.locate("shop/data");
     let engine = shop.site.cluster.host(at).engine();
     let volumes = engine.volumes().await.unwrap();
-    let mark =
-        volumes.into_iter().find(|own| own.name == "jaco_shop_data").unwrap().lineage_file.unwrap();
+    let mark = volumes
+        .into_iter()
+        .find(|volume| volume.name == "jaco_shop_data")
+        .unwrap()
+        .lineage_file
+        .unwrap();
 
     // Its disk is away for a moment.
     fs::rename(&mark, mark.with_extension("away")).unwrap();
     engine.exit(&engine.containers()[0].id, 1);
-    shop.wait_until("the hold", |state| state.copies().any(|own| own.standby.writers.is_stopped()))
-        .await;
+    shop.wait_until("the hold", |state| {
+        state.copies().any(|copy| copy.standby.writers.is_stopped())
+    })
+    .await;
     sleep(seconds(10)).await;
     let status = shop.client().status(&StatusQuery::default()).await.unwrap();
     let reason = format!("{:?}", status.replicas().next().unwrap().reason);
@@ -281,7 +290,7 @@ async fn a_copy_that_is_too_old_or_has_vanished_is_a_problem() {
 
     // The update that becomes due never ends.
     let copy =
-        shop.site.state().copies().find(|own| own.role == CopyRole::Standing).cloned().unwrap();
+        shop.site.state().copies().find(|copy| copy.role == CopyRole::Standing).cloned().unwrap();
     let target = shop.site.cluster.host(shop.site.find_host(&copy.node));
     target.engine().delay(Op::CreateVolume, seconds(20));
     shop.site.skip(Duration::from_hours(2));
@@ -325,7 +334,7 @@ async fn a_host_that_boots_alone_starts_all_that_is_not_fenced() {
     running.retain(|container| container.status.is_alive());
     running.sort_by_key(|container| container.started_at);
     assert_eq!(
-        Vec::from_iter(running.iter().map(|own| &own.labels[label::SERVICE])),
+        Vec::from_iter(running.iter().map(|container| &container.labels[label::SERVICE])),
         ["wiki", "web"]
     );
 

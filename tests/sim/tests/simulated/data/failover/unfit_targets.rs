@@ -66,8 +66,9 @@ impl Shop {
         self.engine_of(target).delay(Op::CreateVolume, seconds(2));
         source.disconnect();
         self.wait_until("the installation", |state| {
-            let mut failovers = state.transfers().filter(|own| own.operation.is_failover());
-            failovers.any(|own| own.phase == TransferPhase::Installing)
+            let mut failovers =
+                state.transfers().filter(|transfer| transfer.operation.is_failover());
+            failovers.any(|transfer| transfer.phase == TransferPhase::Installing)
         })
         .await;
 
@@ -240,7 +241,10 @@ async fn a_failed_disk_of_the_data_has_the_standing_copy_as_its_remedy() {
 
     let problem = shop.find_problem(&format!("A disk of {source} has failed")).await;
     let command = format!("jaco volume restore shop/data --copy {copy}");
-    assert!(problem.remedies.iter().any(|own| own.command.starts_with(&command)), "{problem:#?}");
+    assert!(
+        problem.remedies.iter().any(|remedy| remedy.command.starts_with(&command)),
+        "{problem:#?}"
+    );
 
     let restore = RestoreOptions::new().with_copy(copy);
     shop.finish(shop.volume("shop/data").start_restore(&restore).await).await;
