@@ -209,14 +209,14 @@ fn format_details(volume: &VolumeDetails, now: Timestamp) -> String {
     };
     let lines = [
         ("Volume:", volume.id.to_string()),
-        ("Node:", volume.summary.node.to_string().into()),
+        ("Node:", volume.summary.node.to_string()),
         ("State:", format_state(volume).into()),
         ("Kind:", kind.into()),
-        ("Owner:", owner.to_string().into()),
-        ("Origin:", origin.into()),
+        ("Owner:", owner.to_string()),
+        ("Origin:", origin),
         ("Location:", volume.location().into()),
-        ("Users:", format_users(volume).join(", ").into()),
-        ("Size:", format_size(volume).into()),
+        ("Users:", format_users(volume).join(", ")),
+        ("Size:", format_size(volume)),
     ];
     let format = |(label, value): (&str, String)| {
         format!("{label:<11}{}\n", one_line(if value.is_empty() { "-" } else { &value }))

@@ -264,7 +264,7 @@ fn manifest_with(keys: &str) -> String {
 
 fn route_with(keys: &str) -> RouteDefinition<Password> {
     let resolved = resolved(&manifest_with(keys), WEB, &Memory::default());
-    resolved.document.routes[0].clone().try_into().unwrap()
+    resolved.document.routes[0].clone()
 }
 
 fn assert_refused(keys: &str, message: &str) {

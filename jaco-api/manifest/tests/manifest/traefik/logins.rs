@@ -19,7 +19,7 @@ fn with_portal(portal: &str, middlewares: &str) -> String {
 
 fn find_route(text: &str) -> RouteDefinition<Password> {
     let routes = resolved(ON, text, &()).document.routes;
-    routes.into_iter().find(|route| route.service == "web").unwrap().try_into().unwrap()
+    routes.into_iter().find(|route| route.service == "web").unwrap()
 }
 
 #[test]

@@ -299,7 +299,7 @@ mod tests {
         });
 
         assert_eq!(
-            describe_forwarding(&name("mail"), &route.with_tls(TlsMode::Off).into()),
+            describe_forwarding(&name("mail"), &route.with_tls(TlsMode::Off)),
             "passes its TLS through to port 443 of mail/proxy, and forwards plain HTTP to port 80 \
              of mail/proxy"
         );
