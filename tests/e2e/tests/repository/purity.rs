@@ -40,7 +40,6 @@ const DECIDING: &[&str] = &[
     "jaco-engine/src/node/network/mesh_status.rs",
     "jaco-engine/src/node/network/plan.rs",
     "jaco-engine/src/node/network/self_test_state.rs",
-    "jaco-engine/src/node/transfers/operation.rs",
     "jaco-engine/src/node/transfers/retry.rs",
     "jaco-engine/src/node/transfers/step/mod.rs",
     "jaco-engine/monitoring/src/notifications/wording.rs",
