@@ -25,7 +25,10 @@ fn list_replica(visit: &Visit, replica: &ReplicaStatus) -> [Markup; 6] {
     let reason = replica.reason.as_ref().filter(|_| replica.state != ReplicaState::Completed);
     [
         explain_link(&id),
-        html! { (current_badge(visit, &replica.state)) (note(reason.map(|reason| &reason.message))) },
+        html! {
+            (current_badge(visit, &replica.state))
+            (note(reason.map(|reason| &reason.message)))
+        },
         plain(&replica.node),
         time(visit.now, replica.since),
         plain(replica.restarts),

@@ -56,7 +56,9 @@ impl NodeTransfers {
         };
         let departure = tokio::select! {
             () = work => return,
-            departure = departures.wait_for(Option::is_some) => departure.ok().and_then(|departure| *departure),
+            departure = departures.wait_for(Option::is_some) => {
+                departure.ok().and_then(|departure| *departure)
+            }
         };
 
         if let Some(departure) = departure {
