@@ -1,7 +1,7 @@
 //! Turns a copy into volumes by renaming directories. Each step may be repeated after a crash.
 
 use std::{
-    fs, io,
+    fs,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
 };
@@ -21,8 +21,12 @@ use jaco_state::{
 use jaco_volumes::{CopyError, Mirror};
 
 use super::{
-    NodeTransfers, description::Arrival, error::TransferError, marks::write_mark,
-    step::InstallPlan, store::locate_data_in_copy,
+    NodeTransfers,
+    description::Arrival,
+    error::TransferError,
+    marks::write_mark,
+    step::InstallPlan,
+    store::{locate_data_in_copy, proves_absence},
 };
 
 /// The renames that give one volume its new data.
@@ -85,7 +89,7 @@ impl NodeTransfers {
         // Once a volume has given its data away, the only way is forward.
         let has_begun = match fs::read_dir(locate_data_in_copy(&store, &transfer.previous_data())) {
             Ok(mut roots) => roots.next().is_some(),
-            Err(unreadable) => unreadable.kind() != io::ErrorKind::NotFound,
+            Err(unreadable) => !proves_absence(&unreadable),
         };
         let has_unbound = self.has_unbound(plan).await.map_err(TransferError::into_retry)?;
         Err(if has_begun || has_unbound { error.into_retry() } else { error })

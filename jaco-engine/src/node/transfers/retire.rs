@@ -14,8 +14,12 @@ use jaco_volumes::Mirror;
 use tokio::time::{sleep, timeout};
 
 use super::{
-    NodeTransfers, description::Arrival, error::TransferError, files::FileWorker,
-    store::locate_data_in_copy, writers::STOP_POLL_INTERVAL,
+    NodeTransfers,
+    description::Arrival,
+    error::TransferError,
+    files::FileWorker,
+    store::{locate_data_in_copy, proves_absence},
+    writers::STOP_POLL_INTERVAL,
 };
 
 /// The time in which the agent removes the containers of ended jobs and runs.
@@ -91,8 +95,11 @@ impl NodeTransfers {
         copy: &CopyId,
         name: &str,
     ) -> Result<bool, TransferError> {
-        let found = locate_data_in_copy(store, copy).join(name).try_exists();
-        found.map_err(|error| TransferError::from_copy(&self.api.node, error.into()))
+        match fs::metadata(locate_data_in_copy(store, copy).join(name)) {
+            Ok(_) => Ok(true),
+            Err(error) if proves_absence(&error) => Ok(false),
+            Err(error) => Err(TransferError::from_copy(&self.api.node, error.into())),
+        }
     }
 
     /// Takes the mark off a volume whose data is gone. A container may keep the volume in the

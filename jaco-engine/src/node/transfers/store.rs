@@ -5,7 +5,7 @@
 //! `<id>.cache`.
 
 use std::{
-    fs,
+    fs, io,
     path::{Path, PathBuf},
 };
 
@@ -221,4 +221,10 @@ pub(super) fn name_roots(volumes: &[VolumeRef]) -> Vec<String> {
 /// Returns the directory that contains the roots of a copy, without opening the copy.
 pub(super) fn locate_data_in_copy(store: &Path, copy: &CopyId) -> PathBuf {
     store.join(copy.as_str()).join("data")
+}
+
+/// Returns whether an error shows that a path does not exist. Nothing exists below a file either.
+/// After any other error, the data may still be there.
+pub(super) fn proves_absence(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
 }
