@@ -12,7 +12,7 @@ use super::State;
 
 /// The behaviour of the state machine in one release. Later releases compare as greater.
 ///
-/// Only the replay of the log may ask for rules up to [`Self::OLDEST_SUPPORTED`], so they are
+/// Only the replay of the log may ask for rules up to the oldest supported one, so they are
 /// private to this crate. All other code relies on the [version gate](crate::version_gate).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rules {
