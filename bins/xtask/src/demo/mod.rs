@@ -30,7 +30,7 @@ routes:
 const NEXT_COMMANDS: &[(&str, &str)] = &[
     ("status", "shows each replica and its node"),
     ("scale hello/web=6 --wait", "adds replicas; watch them in the dashboard"),
-    ("logs shop/worker", "reads the logs of another host"),
+    ("volume list", "shows where the data is"),
 ];
 
 #[derive(Args)]
