@@ -35,6 +35,21 @@ struct RivalDetector {
 }
 
 impl RivalDetector {
+    /// Takes a write that has `found` other records than it `wanted`, or the same. `known` are the
+    /// cluster's previous ones. Returns whether there is a rival.
+    fn observe_write(
+        &mut self,
+        [found, wanted, known]: [&BTreeSet<IpAddr>; 3],
+        now: Instant,
+    ) -> bool {
+        // A name that the cluster has only just taken over has nobody's recent changes.
+        if known.is_empty() {
+            *self = Self::default();
+            return false;
+        }
+        self.observe(found != wanted && found != known, now)
+    }
+
     /// Takes the result of a verification, and returns whether there is a rival.
     fn observe(&mut self, is_overwritten: bool, now: Instant) -> bool {
         if is_overwritten {
@@ -94,7 +109,7 @@ impl RecordPublisher {
                 }
                 None => {
                     self.rival = RivalDetector::default();
-                    self.record_overwrite(false);
+                    self.record_rival(false);
                     self.record_result(None, Duration::ZERO);
                 }
             }
@@ -128,7 +143,9 @@ impl RecordPublisher {
                 return self.record_result(Some(error.message), delay);
             }
         };
-        self.record_overwrite(found != addresses && found != view.state().edge().records);
+        let known = view.state().edge().records.clone();
+        let has_rival = self.rival.observe_write([&found, &addresses, &known], Instant::now());
+        self.record_rival(has_rival);
         self.backoff.reset();
         self.record_result(None, VERIFY_INTERVAL);
 
@@ -142,8 +159,7 @@ impl RecordPublisher {
         }
     }
 
-    fn record_overwrite(&mut self, is_overwritten: bool) {
-        let has_rival = self.rival.observe(is_overwritten, Instant::now());
+    fn record_rival(&self, has_rival: bool) {
         self.report.update(|report| report.has_dns_rival = has_rival);
     }
 
@@ -174,5 +190,16 @@ mod tests {
         assert_eq!(list_reported(&[3, 100]), [0; 0]);
         assert_eq!(list_reported(&[3, 4, 5]), Vec::from_iter(4..=7));
         assert_eq!(list_reported(&[0, 4, 9, 14]), Vec::from_iter(4..=20));
+    }
+
+    #[test]
+    fn records_from_before_the_cluster_has_had_a_name_are_no_rival() {
+        let [by_hand, wanted] =
+            [1, 2].map(|host| BTreeSet::from([IpAddr::from([192, 0, 2, host])]));
+        let mut detector = RivalDetector::default();
+
+        for _name in 0..2 {
+            assert!(!detector.observe_write([&by_hand, &wanted, &BTreeSet::new()], Instant::now()));
+        }
     }
 }
