@@ -13,7 +13,7 @@ use jaco_model::{
     model::{BindAllowlist, DeploymentName, GitCommit, RepoName},
 };
 use jaco_state::{
-    repos::{FoundStack, name_preview},
+    repos::{EarlierDigest, FoundStack, name_preview},
     state::{StackFingerprint, covers},
 };
 use serde_json::Value as Json;
@@ -25,6 +25,8 @@ use super::{
 use crate::admission::repos::{RepoConfig, create_principal, unreadable};
 
 const MAX_STACKS: usize = 200;
+/// Keeps the digest of a manifest apart from an [`EarlierDigest`], which covers less.
+const MANIFEST_DIGEST_VERSION: u32 = 2;
 /// The longest lifetime that a preview can have. Usually its branch is deleted long before.
 const PREVIEW_TTL: Duration = Duration::from_hours(90 * 24);
 
@@ -129,6 +131,7 @@ impl StackReader {
         let mut facts = FoundStack {
             deployment: None,
             fingerprint: StackFingerprint { inputs: digest_inputs(), manifest: None },
+            earlier_digest: None,
             builds: BTreeMap::new(),
             error: None,
         };
@@ -159,7 +162,11 @@ impl StackReader {
         let checked = manifest.check(&BindAllowlist::default()).map_err(describe)?;
 
         // Only the compose file has the services of inactive profiles.
-        facts.fingerprint.manifest = Some(self.config.digest(&(checked.document, checked.compose)));
+        let digested = (MANIFEST_DIGEST_VERSION, &checked.document, &checked.compose);
+        facts.fingerprint.manifest = Some(self.config.digest(&digested));
+        facts.earlier_digest = Some(EarlierDigest::new(checked.document, |document| {
+            self.config.digest(&(document, &checked.compose))
+        }));
         for (service, recipe) in &recipes {
             let platform = &document["services"][service]["platform"];
             facts.builds.insert(service.clone(), self.config.digest(&(recipe.digest(), platform)));

@@ -3,6 +3,7 @@
 //! In: the state, and what has been read from a commit. Out: the records of its stacks, the node
 //! that builds, and the statuses for the forge. Nothing here reads a repository.
 
+mod earlier_digest;
 mod reports;
 mod stacks;
 #[cfg(test)]
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use jaco_model::model::{BUILDER_LABEL, Digest, Node, NodeId, NodeName, NodeStatus, units};
 
 pub use self::{
+    earlier_digest::EarlierDigest,
     reports::{ReportPlan, list_new_successes, plan_reports},
     stacks::{FoundStack, plan_stacks},
 };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use jaco_model::model::{DeploymentName, Digest, GitCommit};
 
+use super::EarlierDigest;
 use crate::state::{
     BuildRecord, CommitApproval, RefusalKind, StackFingerprint, StackKey, StackProgress,
     StackRecord, State, StoredRepo,
@@ -16,6 +17,8 @@ pub struct FoundStack {
     pub deployment: Option<DeploymentName>,
     /// Its content.
     pub fingerprint: StackFingerprint,
+    /// The digest of its manifest as 0.1.3 has computed it, if the manifest is valid.
+    pub earlier_digest: Option<EarlierDigest>,
     /// The inputs of its builds, by service.
     pub builds: BTreeMap<String, Digest>,
     /// The reason why it cannot be applied.
@@ -62,6 +65,9 @@ pub fn plan_stacks(
             }
         }
 
+        stack.fingerprint.manifest =
+            find_earlier_digest(state, repo, &stack).or(stack.fingerprint.manifest);
+
         // The record follows its deployment into another directory.
         let by_name = stack.deployment.as_ref().and_then(|name| repo.find_stack(name));
         let previous = by_name.map(|(_, record)| record).or_else(|| find_known(&path));
@@ -73,6 +79,14 @@ pub fn plan_stacks(
         records.insert(path, record);
     }
     records
+}
+
+/// Returns the digest under which 0.1.3 has applied the same manifest, if it has.
+fn find_earlier_digest(state: &State, repo: &StoredRepo, stack: &FoundStack) -> Option<Digest> {
+    let name = stack.deployment.as_ref()?;
+    let applied = repo.applied.get(name)?;
+    let revision = state.stored_revision(name, applied.revision);
+    stack.earlier_digest.as_ref()?.recognise(applied, revision.map(|revision| &**revision))
 }
 
 /// Keeps a changed variable from undoing a manual change, unless a waiting commit may do so.

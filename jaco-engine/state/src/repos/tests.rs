@@ -27,6 +27,7 @@ fn find(deployment: &str, content: &str) -> FoundStack {
     FoundStack {
         deployment: deployment.parse().ok(),
         fingerprint: StackFingerprint { inputs: digest, manifest: Some(digest) },
+        earlier_digest: None,
         builds: BTreeMap::new(),
         error: None,
     }

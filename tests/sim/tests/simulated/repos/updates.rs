@@ -42,3 +42,33 @@ async fn an_update_neither_holds_a_stack_nor_is_undone_by_its_next_commit() {
     assert!(show(&git, "wiki").await.contains(&third));
     assert_state(&git, "wiki", StackState::Held, "rolled back");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_commit_that_changes_only_a_rule_of_the_cluster_is_applied() {
+    const JACO: &str = "shop/jaco.yaml";
+    let compose = "services: {web: {image: 'app:1', volumes: ['/cache']}}";
+    let mut jaco = "deployment: shop\n".to_owned();
+    let git = start(RepoOptions::new(), &[(SHOP, compose), (JACO, &jaco)]).await;
+    let containers = list_containers(&git);
+
+    // Each commit adds one rule, so that no other change can cause its apply.
+    for (rule, expected) in [
+        ("updates: check\n", [true, false, false]),
+        ("services: [{name: web, watch_requests: false}]\n", [true, true, false]),
+        ("volumes: {'web:/cache': {disposable: true}}\n", [true, true, true]),
+    ] {
+        jaco.push_str(rule);
+        push(&git, &[(JACO, &jaco)]).await;
+
+        assert_state(&git, "shop", StackState::Deployed, "");
+        let state = git.site.state();
+        let web = state.active_service(&named("shop"), &"web".parse().unwrap()).unwrap();
+        let in_force = [
+            web.schedule.updates.policy.is_some(),
+            web.schedule.ignores_requests,
+            web.schedule.anonymous_policies.find("/cache").is_some_and(|cache| cache.is_disposable),
+        ];
+        assert_eq!(in_force, expected, "{rule}");
+    }
+    assert_eq!(list_containers(&git), containers);
+}
