@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use clap::Args;
 use jaco_client::{Client, Goal};
 use jaco_model::model::{
-    CopyRole, DeploymentName, VolumeDetails, VolumeKind, VolumeOrigin, VolumeState, VolumeSummary,
-    transferred_volume_name, volume_location,
+    CopyRole, DeploymentName, StorageName, VolumeDetails, VolumeKind, VolumeOrigin, VolumeState,
+    VolumeSummary, transferred_volume_name, volume_location,
 };
 use serde::Serialize;
 
@@ -69,9 +69,12 @@ pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result
     // `--volumes` would leave adopted volumes alone, so they get other advice.
     let adopted = volumes.iter().filter(|volume| volume.origin == VolumeOrigin::Adopted);
     let adopted: BTreeSet<_> = adopted.map(|volume| &volume.summary.name).collect();
-    let names = deleted.volumes.iter().filter(|name| args.volumes || !adopted.contains(name));
+    let names = deleted
+        .volumes
+        .iter()
+        .filter(|name| args.volumes || !adopted.contains(&StorageName::from(name.as_str())));
     let is_on_server = |name: &&String| {
-        let is_named = |volume: &VolumeDetails| volume.summary.name == **name;
+        let is_named = |volume: &VolumeDetails| volume.summary.name == name.as_str();
         uses_trash
             && volumes.iter().any(|volume| is_named(volume) && volume.kind == VolumeKind::Network)
     };
@@ -104,7 +107,9 @@ pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result
     report_remaining_volumes(&volumes, out);
     let created =
         volumes.iter().filter(|volume| args.volumes && volume.origin == VolumeOrigin::Created);
-    for volume in created.filter(|volume| !deleted.volumes.contains(&volume.summary.name)) {
+    for volume in
+        created.filter(|volume| !deleted.volumes.contains(&volume.summary.name.to_string()))
+    {
         if let Some(user) = volume.users.iter().find(|user| user.deployment != args.deployment) {
             out.warn(&format!(
                 "{} is kept with its data, and now belongs to {}, which uses it",
@@ -136,7 +141,10 @@ fn name_own_volume(name: &str, volumes: &[VolumeDetails]) -> String {
     // A volume that has replaced a directory is recorded under that directory's path. The path
     // would name the wrong data, because the directory stays.
     let in_engine = transferred_volume_name(name);
-    match volumes.iter().find(|volume| in_engine != name && volume.summary.name == in_engine) {
+    match volumes
+        .iter()
+        .find(|volume| in_engine != name && volume.summary.name == in_engine.as_str())
+    {
         Some(volume) => one_line(&volume.id),
         None => name.to_owned(),
     }
@@ -207,7 +215,7 @@ mod tests {
     fn a_volume_that_has_replaced_a_directory_is_not_named_by_that_directory() {
         for (name, expected) in [("a:/srv/data", "shop/./data"), ("shop_data", "shop_data")] {
             let mut volume = VolumeDetails::from_summary(VolumeSummary {
-                name: transferred_volume_name(name),
+                name: transferred_volume_name(name).into(),
                 node: "b".parse().unwrap(),
                 deployment: "shop".parse().unwrap(),
                 services: Vec::new(),

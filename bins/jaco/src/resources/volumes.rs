@@ -52,8 +52,9 @@ pub(crate) async fn inspect(
     let all = client.volume_details(true).await?;
     let mut volumes = Vec::new();
     for name in names {
-        let has_name =
-            |volume: &&VolumeDetails| volume.id == name.as_str() || volume.summary.name == *name;
+        let has_name = |volume: &&VolumeDetails| {
+            volume.id == name.as_str() || volume.summary.name == name.as_str()
+        };
         let copies: Vec<_> = all.iter().filter(has_name).cloned().collect();
         if copies.is_empty() {
             let message = format!("there is no volume {name}");

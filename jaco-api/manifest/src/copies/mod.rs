@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use jaco_model::model::{
     BackupPolicy, CopyConsistency, CopyHookPoint, CopyPolicy, DeploymentDefinition, Hook, Mode,
-    MountSource, ServiceName, Span, match_path_suffix, network_address, path_below,
+    MountSource, ServiceName, Span, StorageName, match_path_suffix, network_address, path_below,
 };
 
 use super::{
@@ -269,21 +269,20 @@ impl CopyDraft {
     fn attach_to_named(
         &self,
         document: &mut DeploymentDefinition,
-        name: &str,
+        name: &StorageName,
         knows_storage: bool,
         report: &mut ProblemList<'_>,
     ) {
-        let name = name.to_owned();
         let has_backup = self.policy.backup.as_ref().is_some_and(|backup| !backup.is_off);
         let is_copied = has_backup || self.policy.interval.is_some();
         let is_remote = document
             .volumes
             .values()
-            .any(|spec| spec.engine_name == name && network_address(&spec.driver_opts).is_some());
+            .any(|spec| spec.engine_name == *name && network_address(&spec.driver_opts).is_some());
 
         let mut writers = Vec::new();
         for (service, (schedule, spec)) in &mut document.services {
-            if !schedule.volumes.contains(&name) {
+            if !schedule.volumes.contains(name) {
                 continue;
             }
             if is_copied && (is_remote || schedule.is_global()) {
@@ -296,11 +295,11 @@ impl CopyDraft {
             schedule.copy_policies.insert(name.clone(), self.policy.clone());
 
             let is_written = |source: &MountSource| match source {
-                MountSource::Volume { name: other, .. } => *other == name,
+                MountSource::Volume { name: other, .. } => name == other.as_str(),
                 _ => false,
             };
             let writes = if knows_storage {
-                schedule.written_data().contains(&&*name)
+                schedule.written_data().contains(&name)
             } else {
                 spec.mounts.iter().any(|m| !m.read_only && is_written(&m.source))
             };
@@ -353,15 +352,14 @@ impl CopyDraft {
         document: &DeploymentDefinition,
         knows_storage: bool,
         report: &mut ProblemList<'_>,
-    ) -> Option<String> {
+    ) -> Option<StorageName> {
         let key = self.key.trim_end_matches('/');
-        let named =
-            document.volumes.iter().map(|(key, spec)| (spec.engine_name.as_str(), key.as_str()));
+        let named = document.volumes.iter().map(|(key, spec)| (&spec.engine_name, key.as_str()));
         let relative =
             document.services.values().flat_map(|(schedule, _)| schedule.relative_paths());
         let known: Vec<_> = named.chain(relative).collect();
         if let Some((name, _)) = known.iter().find(|(_, other)| *other == key) {
-            return Some((*name).to_owned());
+            return Some((*name).clone());
         }
 
         let is_relative_path = key.starts_with(['.', '~']);

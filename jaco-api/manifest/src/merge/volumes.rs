@@ -11,7 +11,8 @@ use crate::{
 };
 use jaco_model::model::{
     ContainerSpec, DeploymentName, Digest, Mount, MountSource, NodeName, ServiceDefinition,
-    ServiceName, VolumeName, VolumeSpec, image_repository, is_system_path, network_address,
+    ServiceName, StorageName, VolumeName, VolumeSpec, image_repository, is_system_path,
+    network_address,
 };
 
 /// The names of images whose processes must not share their files.
@@ -33,7 +34,7 @@ const DATABASES: [&str; 12] = [
 /// The effects of mounts on the schedule of a service.
 pub(super) struct Storage {
     /// Engine names of its volumes.
-    pub(super) volumes: Vec<String>,
+    pub(super) volumes: Vec<StorageName>,
     /// True if its replicas stay on their node.
     pub(super) stateful: bool,
     /// True if it has data on its node. Only members before 0.1.2 bind a service to the node of a network volume.
@@ -45,7 +46,7 @@ pub(super) struct Storage {
     /// The digests of the content that it mounts.
     pub(super) mounted: BTreeSet<Digest>,
     /// The digests of its volumes' initial content, by their name in the engine.
-    pub(super) contents: BTreeMap<String, Digest>,
+    pub(super) contents: BTreeMap<StorageName, Digest>,
     /// The mounts that the schedule describes, each with the volume and the relative path that the cluster has chosen.
     described: Vec<(Mount, Option<(String, String)>)>,
 }
@@ -56,26 +57,28 @@ impl Storage {
         for (mount, chosen) in &self.described {
             let source = match (&mount.source, chosen) {
                 (_, Some((volume, path))) => {
-                    schedule.describe_path(volume, path);
+                    let volume = StorageName::from(volume.as_str());
+                    schedule.describe_path(&volume, path);
                     if mount.as_content().is_some() {
-                        schedule.describe_file(&mount.target, volume);
+                        schedule.describe_file(&mount.target, &volume);
                     }
                     volume
                 }
                 (MountSource::Volume { name, driver_opts, .. }, None) if !name.is_empty() => {
+                    let name = StorageName::from(name.as_str());
                     if let Some(address) = network_address(driver_opts) {
-                        schedule.describe_network_volume(name, &address);
+                        schedule.describe_network_volume(&name, &address);
                     }
                     name
                 }
                 (source @ MountSource::Bind { path, .. }, None)
                     if holds_data(source) && mount.as_content().is_none() =>
                 {
-                    path
+                    path.as_str().into()
                 }
                 _ => continue,
             };
-            schedule.describe_mount(source, !mount.read_only);
+            schedule.describe_mount(&source, !mount.read_only);
             schedule.describe_target(&mount.target);
         }
     }
@@ -129,7 +132,9 @@ impl<'a> Merge<'a, '_, '_> {
             let is_content = mount.as_content().is_some() && !mount_draft.is_written_file;
             mounted.extend(mount.as_content());
             if describes && !is_content {
-                volumes.extend(mount_draft.volume.iter().map(|(volume, _)| volume.clone()));
+                volumes.extend(
+                    mount_draft.volume.iter().map(|(volume, _)| StorageName::from(volume.as_str())),
+                );
             }
             match (&mut mount.source, &mount_draft.key) {
                 (MountSource::Bind { .. }, _) if is_content => {}
@@ -150,7 +155,7 @@ impl<'a> Merge<'a, '_, '_> {
                     if self.copied_bytes > super::MAX_COPIED_BYTES {
                         continue;
                     }
-                    name.clone_from(&volume.engine_name);
+                    *name = volume.engine_name.to_string();
                     *external = volume.external;
                     driver.clone_from(&volume.driver);
                     driver_opts.clone_from(&volume.driver_opts);
@@ -262,8 +267,8 @@ pub(super) fn declared(
 
 fn spec(deployment: &DeploymentName, name: &VolumeName, draft: &VolumeDraft) -> VolumeSpec {
     let engine_name = match &draft.name {
-        Some(literal) => literal.clone(),
-        None if draft.external => name.to_string(),
+        Some(literal) => literal.as_str().into(),
+        None if draft.external => name.as_str().into(),
         None => VolumeSpec::engine_name(deployment, name),
     };
     VolumeSpec {

@@ -86,6 +86,18 @@ pub fn parse<T: std::str::FromStr<Err: fmt::Display>>(
     text.parse().map_err(|e| InvalidMessage::new(field, e))
 }
 
+/// Converts each item of a list, such as names to strings.
+pub fn convert_all<A, B: From<A>>(items: impl IntoIterator<Item = A>) -> Vec<B> {
+    items.into_iter().map(B::from).collect()
+}
+
+/// Converts each key and each value of a map.
+pub fn convert_entries<A, B, K: From<A> + Ord, V: From<B>>(
+    entries: impl IntoIterator<Item = (A, B)>,
+) -> std::collections::BTreeMap<K, V> {
+    entries.into_iter().map(|(key, value)| (key.into(), value.into())).collect()
+}
+
 /// Parses a repeated text field.
 ///
 /// # Errors

@@ -6,7 +6,7 @@ use crate::{model, pb};
 impl From<model::VolumeSummary> for pb::VolumeSummary {
     fn from(v: model::VolumeSummary) -> Self {
         Self {
-            name: v.name,
+            name: v.name.into(),
             node: v.node.to_string(),
             deployment: v.deployment.to_string(),
             services: v.services.iter().map(ToString::to_string).collect(),
@@ -22,7 +22,7 @@ impl TryFrom<pb::VolumeSummary> for model::VolumeSummary {
     fn try_from(v: pb::VolumeSummary) -> Result<Self, InvalidMessage> {
         let services = v.services.iter().map(|name| parse("services", name));
         Ok(Self {
-            name: v.name,
+            name: v.name.into(),
             node: parse("node", &v.node)?,
             deployment: parse("deployment", &v.deployment)?,
             services: services.collect::<Result<_, _>>()?,

@@ -13,14 +13,18 @@ use crate::{
 
 impl From<VolumeRef> for pb::VolumeRef {
     fn from(v: VolumeRef) -> Self {
-        Self { id: v.id.into(), name: v.name, deployment: v.deployment.to_string() }
+        Self { id: v.id.into(), name: v.name.into(), deployment: v.deployment.to_string() }
     }
 }
 
 impl TryFrom<pb::VolumeRef> for VolumeRef {
     type Error = InvalidMessage;
     fn try_from(m: pb::VolumeRef) -> Result<Self, InvalidMessage> {
-        Ok(Self { id: m.id.into(), name: m.name, deployment: parse("deployment", &m.deployment)? })
+        Ok(Self {
+            id: m.id.into(),
+            name: m.name.into(),
+            deployment: parse("deployment", &m.deployment)?,
+        })
     }
 }
 
@@ -52,13 +56,13 @@ impl TryFrom<pb::Lineage> for Lineage {
 }
 
 pub(super) fn write_lineages(lineages: Lineages) -> BTreeMap<String, pb::Lineage> {
-    lineages.0.into_iter().map(|(name, lineage)| (name, lineage.into())).collect()
+    lineages.0.into_iter().map(|(name, lineage)| (name.into(), lineage.into())).collect()
 }
 
 pub(super) fn read_lineages(m: BTreeMap<String, pb::Lineage>) -> Result<Lineages, InvalidMessage> {
     let mut lineages = Lineages::default();
     for (name, lineage) in m {
-        lineages.0.insert(name, lineage.try_into()?);
+        lineages.0.insert(name.into(), lineage.try_into()?);
     }
     Ok(lineages)
 }

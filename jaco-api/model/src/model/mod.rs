@@ -213,7 +213,7 @@ pub use volumes::exposure::{
     ClusterExposure, ExpectedLoss, Exposure, ProtectionLimit, ProtectionStep, RecoveryPoint,
     RecoverySource, VolumeExposure,
 };
-pub use volumes::ids::{CopyId, TransferId, VolumeBackupId, VolumeId};
+pub use volumes::ids::{CopyId, StorageName, TransferId, VolumeBackupId, VolumeId};
 pub use volumes::lineage::{Lineage, Lineages};
 pub use volumes::path::{
     binds_host_directory, directory_of_key, file_volume_name, image_repository, is_in_memory,

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     DeploymentName, Digest, Intent, MainContainerRef, NodeId, NodeName, Observation, Reason,
-    ReplicaId, ReplicaState, Sealed, Timestamp,
+    ReplicaId, ReplicaState, Sealed, StorageName, Timestamp,
 };
 
 /// Pulling the image of the next generation while the present container still runs.
@@ -129,7 +129,7 @@ pub struct ReplicaEvent {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Volume {
     /// Name in the engine.
-    pub name: String,
+    pub name: StorageName,
     /// The node that has it.
     pub node: NodeId,
     /// The deployment that created it.

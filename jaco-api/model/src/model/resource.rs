@@ -2,13 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{DeploymentName, NodeName, Protocol, ServiceName};
+use super::{DeploymentName, NodeName, Protocol, ServiceName, StorageName};
 
 /// A volume of the container engine on one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumeSummary {
     /// Its name in the engine.
-    pub name: String,
+    pub name: StorageName,
     /// The node that has it.
     pub node: NodeName,
     /// The deployment that created it. It may have been deleted.

@@ -7,7 +7,7 @@ use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         DeploymentDefinition, DeploymentName, Digest, PreviewSpec, Principal, Sealed,
-        ServiceDefinition, ServiceName, Timestamp,
+        ServiceDefinition, ServiceName, StorageName, Timestamp,
     },
     pb,
 };
@@ -45,7 +45,7 @@ pub struct AdmittedManifest {
     /// Digest of the facts on which the choice of storage relied.
     basis: Digest,
     /// The `name` in the compose file for which a provisional volume stands, by its own name.
-    aliases: BTreeMap<String, String>,
+    aliases: BTreeMap<StorageName, StorageName>,
     /// The services of inactive profiles, which are stored for one-off tasks.
     pub(crate) inactive: Option<InactiveServices>,
     preview: Option<PreviewSpec>,

@@ -14,8 +14,8 @@ use jaco_model::{
     model::{
         BindAllowlist, ContainerSpec, DeploymentDefinition, DeploymentName, Digest, Drill,
         FILE_VOLUME_PREFIX, FailureAction, FileContent, FileSource, Mount, MountSource,
-        NetworkSpec, Placement, PreviewSpec, ServiceDefinition, ServiceName, Span, VolumeId,
-        VolumeName, VolumeRef, VolumeSpec, file_volume_name, path_below, volume_location,
+        NetworkSpec, Placement, PreviewSpec, ServiceDefinition, ServiceName, Span, StorageName,
+        VolumeId, VolumeName, VolumeRef, VolumeSpec, file_volume_name, path_below, volume_location,
     },
 };
 use jaco_state::{
@@ -45,7 +45,7 @@ pub(crate) struct DrillCopy {
     spec: PreviewSpec,
     document: DeploymentDefinition,
     /// The volumes of production whose backups it gets, by their names.
-    restored: BTreeMap<String, VolumeRef>,
+    restored: BTreeMap<StorageName, VolumeRef>,
     /// The services that it does not have, although they would run.
     pub(crate) left_out: Vec<ServiceName>,
 }
@@ -93,7 +93,7 @@ impl DrillCopy {
     }
 
     /// Returns the volume that the copy has in place of one of production.
-    pub(crate) fn find_counterpart(&self, name: &str) -> VolumeRef {
+    pub(crate) fn find_counterpart(&self, name: &StorageName) -> VolumeRef {
         let deployment = self.spec.deployment.clone();
         let own_key = self.restored.get(name).map(|volume| volume.id.key());
         let digest = format!("volume-{}", Digest::of(name.as_bytes()).short());
@@ -101,7 +101,7 @@ impl DrillCopy {
         let key = key.unwrap_or_else(|| VolumeName::new(digest).expect("a digest is a valid name"));
 
         let name = if name.starts_with(FILE_VOLUME_PREFIX) {
-            file_volume_name(&deployment, key.as_str())
+            file_volume_name(&deployment, key.as_str()).into()
         } else {
             VolumeSpec::engine_name(&deployment, &key)
         };
@@ -216,8 +216,8 @@ impl DrillCopy {
             }
         }
 
-        let rename = |name: &String| self.find_counterpart(name).name;
-        let is_fresh = |name: &String| !self.restored.contains_key(name);
+        let rename = |name: &StorageName| self.find_counterpart(name).name;
+        let is_fresh = |name: &StorageName| !self.restored.contains_key(name);
         let storage = &mut schedule.storage;
         storage.network_addresses.clear();
         storage.file_volumes.values_mut().for_each(|name| *name = rename(name));
@@ -244,7 +244,7 @@ impl DrillCopy {
     /// Returns the source of a mount in the copy, unless it stays as it is.
     fn replace_source(&self, schedule: &ServiceDefinition, mount: &Mount) -> Option<MountSource> {
         let show = |name: &str, part: Option<&str>, is_nocopy: bool| {
-            let mut source = Mount::volume(&self.find_counterpart(name).name, "").source;
+            let mut source = Mount::volume(&self.find_counterpart(&name.into()).name, "").source;
             if let MountSource::Volume { subpath, nocopy, .. } = &mut source {
                 *subpath = part.filter(|part| !part.is_empty()).map(str::to_owned);
                 *nocopy = is_nocopy;
@@ -280,9 +280,9 @@ pub(super) fn is_anonymous(mount: &Mount) -> bool {
 }
 
 fn rename_keys<T>(
-    map: BTreeMap<String, T>,
-    rename: impl Fn(&String) -> String,
-) -> BTreeMap<String, T> {
+    map: BTreeMap<StorageName, T>,
+    rename: impl Fn(&StorageName) -> StorageName,
+) -> BTreeMap<StorageName, T> {
     map.into_iter().map(|(name, value)| (rename(&name), value)).collect()
 }
 

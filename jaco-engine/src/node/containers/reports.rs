@@ -88,7 +88,10 @@ impl WaitingReports {
             }
         }
         let removed = take(&mut self.removed_volumes).into_iter();
-        (due, removed.filter(|name| state.volume_on(name, node).is_some()).collect())
+        (
+            due,
+            removed.filter(|name| state.volume_on(&name.as_str().into(), node).is_some()).collect(),
+        )
     }
 }
 

@@ -51,7 +51,9 @@ fn mounts_part_of(source: &MountSource, volume: &VolumeRef) -> bool {
         MountSource::Bind { path, .. } => {
             path_below(path, volume_location(&volume.name)).is_some_and(|rest| !rest.is_empty())
         }
-        MountSource::Volume { name, subpath, .. } => *name == volume.name && subpath.is_some(),
+        MountSource::Volume { name, subpath, .. } => {
+            volume.name == name.as_str() && subpath.is_some()
+        }
         _ => false,
     }
 }

@@ -217,8 +217,8 @@ mod tests {
 
     #[test]
     fn storage_without_the_recorded_lineage_is_missing() {
-        let own = Lineage::inherited("data");
-        let other = Lineage::inherited("other");
+        let own = Lineage::inherited(&"data".into());
+        let other = Lineage::inherited(&"other".into());
         let cases = [
             // Is the row marked, is the state restored, what is on disk?
             (false, false, Storage::Unmarked, Verdict::Mark),
@@ -233,7 +233,7 @@ mod tests {
         ];
 
         for (is_marked, is_restored, storage, expected) in cases {
-            let new = VolumeRecord::new("data", NodeId(1), &"shop".parse().unwrap(), false);
+            let new = VolumeRecord::new(&"data".into(), NodeId(1), &"shop".parse().unwrap(), false);
             let record = VolumeRecord { confirmed: true, is_marked, ..new };
             assert_eq!(judge(&record, storage.clone(), is_restored), expected, "{storage:?}");
         }

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use jaco_model::model::{CopyId, Node, Timestamp, VolumeCopy};
+use jaco_model::model::{CopyId, Node, StorageName, Timestamp, VolumeCopy};
 use jaco_state::{
     assignment::trash_to_fill,
     command::{Command, RemoveCopy, StartTransfer},
@@ -57,7 +57,7 @@ struct TrashUpkeep {
 /// What the state says about a volume. Each change calls for another look at its storage.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ExaminationTrigger {
-    name: String,
+    name: StorageName,
     lineage: String,
     is_marked: bool,
     /// True if a replica that mounts it misses some volume. The agent looks before each start.

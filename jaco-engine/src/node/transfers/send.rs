@@ -427,7 +427,7 @@ impl NodeTransfers {
             let files: Vec<_> = service.schedule.file_volumes().collect();
 
             for (path, name) in files {
-                let is_included = transfer.volumes.iter().any(|volume| volume.name == name);
+                let is_included = transfer.volumes.iter().any(|volume| volume.name == *name);
                 if !is_included && self.files.is_written(name, None).await? {
                     return Err(TransferError::fail(format!(
                         "{} has just begun to write to {path}; repeat the move to include that \

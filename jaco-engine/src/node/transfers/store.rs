@@ -138,7 +138,7 @@ impl NodeTransfers {
     pub(super) fn find_location(&self, volume: &VolumeRef) -> String {
         match self.state().volume_record(&volume.name, self.membership.id) {
             Some(record) => record.location(),
-            None => volume.name.clone(),
+            None => volume.name.to_string(),
         }
     }
 

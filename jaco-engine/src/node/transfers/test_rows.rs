@@ -8,7 +8,7 @@ use jaco_state::state::Transfer;
 pub(super) fn volume(key: &str) -> VolumeRef {
     VolumeRef {
         id: format!("shop/{key}").into(),
-        name: format!("jaco_shop_{key}"),
+        name: format!("jaco_shop_{key}").into(),
         deployment: "shop".parse().unwrap(),
     }
 }

@@ -59,7 +59,9 @@ pub(super) fn add(
     let mut missing = Vec::new();
     for mount in &spec.mounts {
         let initial = match &mount.source {
-            MountSource::Volume { name, .. } => schedule.initial_contents.get(name).copied(),
+            MountSource::Volume { name, .. } => {
+                schedule.initial_contents.get(name.as_str()).copied()
+            }
             _ => None,
         };
         let Some(digest) = mount.as_content().or(initial) else { continue };

@@ -28,7 +28,7 @@ use jaco_model::model::{
     AssignedFile, AssignedNetwork, AssignedReplica, AssignedSubnet, AssignedVolumes, Assignment,
     ContainerSpec, CopyId, DeploymentName, Digest, FileContent, FileSource, Intent, Mode, Mount,
     NamedFile, NetworkName, NetworkSpec, NodeId, Replica, ReplicaId, RestartPolicy,
-    ServiceDefinition, StartCheck, Subnet, SubnetKey, TransferPhase, Volume,
+    ServiceDefinition, StartCheck, StorageName, Subnet, SubnetKey, TransferPhase, Volume,
 };
 
 pub(crate) use backends::BackendFinder;
@@ -92,7 +92,7 @@ pub fn project(
         replicas.insert(replica.id.clone(), assigned);
     }
     // The agent removes only what JACO has created. The node's task for volumes removes the adopted ones.
-    let remove_volumes = volumes_to_remove(state, node, false).cloned().collect();
+    let remove_volumes = volumes_to_remove(state, node, false).map(ToString::to_string).collect();
     Some(Assignment {
         cluster,
         node: name,
@@ -109,7 +109,7 @@ pub fn volumes_to_remove(
     state: &State,
     node: NodeId,
     adopted: bool,
-) -> impl Iterator<Item = &String> {
+) -> impl Iterator<Item = &StorageName> {
     let volumes = state
         .volume_records()
         .filter(move |record| (record.adopted || record.is_replaced_path()) == adopted)

@@ -432,7 +432,7 @@ fn a_volume_that_no_replica_mounts_is_removed_while_its_deployment_runs() {
     world.settle(&[]);
     world.deploy("shop", &[web]);
     world.settle(&[]);
-    let removal = Some(VolumeRemoval { volume: "shop_data".to_owned(), force: true });
+    let removal = Some(VolumeRemoval { volume: "shop_data".into(), force: true });
     let note = NoteVolumes { node: NodeId(1), replicas: BTreeMap::new(), removal };
     assert_eq!(world.command(Command::NoteVolumes(note)), Outcome::Done);
     let found = assignment(&world, &["web:1"]);
@@ -456,7 +456,7 @@ fn a_volume_stays_as_long_as_another_deployment_names_it() {
     world.command(Command::HoldDeployment(stop));
     world.settle(&[]);
     assert_eq!(world.state().replicas().count(), 0);
-    assert!(world.state().volume("shop_data").is_some_and(|volume| volume.removing));
+    assert!(world.state().volume(&"shop_data".into()).is_some_and(|volume| volume.removing));
     assert!(assignment(&world, &[]).remove_volumes.is_empty());
     world.command(delete("stats", false));
     assert!(assignment(&world, &[]).remove_volumes.contains("shop_data"));

@@ -4,7 +4,7 @@
 //! stops the node: skipping it would make the node's state differ from that of the others.
 
 use jaco_model::{
-    convert::{InvalidMessage, parse},
+    convert::{InvalidMessage, convert_all, parse},
     model::{NodeId, Timestamp},
     pb,
 };
@@ -98,7 +98,9 @@ pub fn encode_outcome(outcome: &Outcome) -> Vec<u8> {
         Outcome::RolledBack { restored, number } => {
             Wire::RolledBack(RolledBack { restored: *restored, number: *number })
         }
-        Outcome::Deleted { volumes } => Wire::Deleted(Deleted { volumes: volumes.clone() }),
+        Outcome::Deleted { volumes } => {
+            Wire::Deleted(Deleted { volumes: convert_all(volumes.clone()) })
+        }
         Outcome::Admitted { node } => Wire::Admitted(Admitted { node: node.0 }),
         Outcome::KeyReserved { key_id } => Wire::KeyReserved(KeyReserved { key_id: *key_id }),
         Outcome::TaskCreated { replica, node } => {
@@ -123,7 +125,7 @@ pub fn decode_outcome(bytes: &[u8]) -> Result<Outcome, DecodeError> {
         Wire::Done(_) => Outcome::Done,
         Wire::Revision(r) => Outcome::Revision { number: r.number, changed: r.changed },
         Wire::RolledBack(r) => Outcome::RolledBack { restored: r.restored, number: r.number },
-        Wire::Deleted(d) => Outcome::Deleted { volumes: d.volumes },
+        Wire::Deleted(d) => Outcome::Deleted { volumes: convert_all(d.volumes) },
         Wire::Admitted(a) => Outcome::Admitted { node: NodeId(a.node) },
         Wire::KeyReserved(k) => Outcome::KeyReserved { key_id: k.key_id },
         Wire::TaskCreated(t) => {

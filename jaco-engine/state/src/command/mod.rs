@@ -42,7 +42,7 @@ mod volumes;
 use jaco_model::{
     convert::InvalidMessage,
     error::{ApiError, ErrorCode},
-    model::{Actor, NodeId, ReplicaId, Report, Timestamp},
+    model::{Actor, NodeId, ReplicaId, Report, StorageName, Timestamp},
     pb,
 };
 
@@ -286,7 +286,7 @@ pub enum Outcome {
     /// The volumes of a deleted deployment, by engine name.
     Deleted {
         /// Volumes that are kept, or removed if that was requested.
-        volumes: Vec<String>,
+        volumes: Vec<StorageName>,
     },
     /// A node has become a member.
     Admitted {

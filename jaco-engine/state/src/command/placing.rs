@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use jaco_model::model::{
     AuditKind, DeploymentName, DeploymentPhase, FILE_VOLUME_PREFIX, Intent, NodeId, NodeName,
-    NodeStatus, Replica, ReplicaId, ServiceName, Slot,
+    NodeStatus, Replica, ReplicaId, ServiceName, Slot, StorageName,
 };
 
 use super::{
@@ -160,7 +160,12 @@ pub(super) fn bind_added_volumes(
 }
 
 /// Records that a deployment has a volume on a node.
-fn bind_volume(tx: &mut Transaction<'_>, name: &DeploymentName, volume: &str, node: NodeId) {
+fn bind_volume(
+    tx: &mut Transaction<'_>,
+    name: &DeploymentName,
+    volume: &StorageName,
+    node: NodeId,
+) {
     // Only its node knows if a container has written to a file.
     if volume.starts_with(FILE_VOLUME_PREFIX) {
         return;
@@ -168,7 +173,7 @@ fn bind_volume(tx: &mut Transaction<'_>, name: &DeploymentName, volume: &str, no
     let external = tx
         .view()
         .active_revision(name)
-        .and_then(|r| r.volumes.values().find(|spec| spec.engine_name == volume))
+        .and_then(|r| r.volumes.values().find(|spec| spec.engine_name == *volume))
         .is_some_and(|spec| spec.external);
     tx.put_volume_record(match tx.view().volume_record(volume, node) {
         Some(spare) => VolumeRecord { spare: false, ..VolumeRecord::clone(spare) },

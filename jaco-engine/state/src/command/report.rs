@@ -5,7 +5,7 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         DeploymentName, Intent, NodeId, Observation, Reason, Replica, ReplicaReport, ReplicaState,
-        Report, Timestamp,
+        Report, StorageName, Timestamp,
     },
     pb,
 };
@@ -46,6 +46,7 @@ impl ApplyReport for Report {
             }
         }
         for name in &self.removed_volumes {
+            let name = &StorageName::from(name.as_str());
             let row = tx.view().volume_on(name, self.node).filter(|v| v.removing);
             if let Some(deployment) = row.map(|v| v.deployment.clone()) {
                 leftovers::remove_volume(tx, name, self.node);

@@ -7,7 +7,7 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         AuditType, Concurrency, Deployment, DeploymentName, MainContainerRef, NodeId, Replica,
-        ReplicaId, Run, RunFate, Sealed, Slot, Timestamp,
+        ReplicaId, Run, RunFate, Sealed, Slot, StorageName, Timestamp,
     },
     pb,
 };
@@ -123,8 +123,9 @@ impl CreateTask {
 
     /// Checks that the choice of the node still holds. Returns the container that a sidecar joins.
     fn check_placement(&self, state: &State) -> Result<Option<MainContainerRef>, Rejection> {
-        let is_elsewhere =
-            |name: &String| state.volume(name).is_some() && !state.has_volume_on(name, self.node);
+        let is_elsewhere = |name: &StorageName| {
+            state.volume(name).is_some() && !state.has_volume_on(name, self.node)
+        };
         let main = self.main.as_ref().and_then(|main| state.replica(main));
         if state.node(self.node).is_none()
             || self.task.planned.schedule.local_volumes().any(is_elsewhere)

@@ -135,13 +135,13 @@ fn a_volume_that_was_being_removed_stays_because_it_may_have_new_data() {
         if is_stopped {
             s.report(&id, None);
         }
-        assert_eq!(s.state.volume("jaco_shop_db").unwrap().removing, is_stopped);
+        assert_eq!(s.state.volume(&"jaco_shop_db".into()).unwrap().removing, is_stopped);
         restore(&mut s, "node-1");
         if !is_stopped {
             s.report(&id, None);
         }
         assert!(s.state.deployment(&name("shop")).is_none(), "it is still deleted");
-        assert!(!s.state.volume("jaco_shop_db").unwrap().removing);
+        assert!(!s.state.volume(&"jaco_shop_db".into()).unwrap().removing);
     }
 }
 

@@ -41,7 +41,7 @@ pub fn plan_backup(
     }
 
     let to = choose_copy_node(state, &group, own, now).name.clone();
-    let archived = archived.into_iter().map(|volume| volume.name).collect();
+    let archived = archived.into_iter().map(|volume| volume.name.into()).collect();
     let backup = BackupOperation { archived, ..Default::default() };
     let operation =
         if is_dump { TransferOperation::Dump(backup) } else { TransferOperation::Backup(backup) };

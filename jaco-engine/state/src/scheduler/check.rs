@@ -10,7 +10,7 @@ use std::{
 
 use jaco_model::model::{
     Deployment, DeploymentPhase, Intent, NodeId, NodeName, NodeStatus, Replica, ReplicaId,
-    ServiceName, Timestamp,
+    ServiceName, StorageName, Timestamp,
 };
 
 use super::{Plan, restart::serves};
@@ -165,7 +165,7 @@ impl<'a> Batch<'a> {
         if slot.is_some_and(|slot| !self.slots.insert((service, slot))) {
             self.report(format!("{service} is created twice on {}", row.name));
         }
-        let tied = |v: &String| self.state.volume(v).is_some_and(|v| v.node != node);
+        let tied = |v: &StorageName| self.state.volume(v).is_some_and(|v| v.node != node);
         if slot.is_none() && planned.schedule.local_volumes().any(tied) {
             self.report(format!("{service} is created away from its volume"));
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use jaco_model::model::{
     Deployment, Intent, Mode, Node, Placement, Replica, ReplicaId, Rollout, RolloutPhase,
-    ServiceDefinition, ServiceName, Slot, Span, Timestamp, UpdateConfig,
+    ServiceDefinition, ServiceName, Slot, Span, StorageName, Timestamp, UpdateConfig,
 };
 
 use super::{
@@ -376,9 +376,8 @@ impl<'a> ServiceInput<'a> {
 
 /// Returns whether the successors of a service's replicas must wait until the replicas are gone.
 pub(super) fn is_exclusive(schedule: &ServiceDefinition) -> bool {
-    let is_shared = |volume: &String| {
-        schedule.network_address(volume).is_none()
-            || schedule.written_data().contains(&volume.as_str())
+    let is_shared = |volume: &StorageName| {
+        schedule.network_address(volume).is_none() || schedule.written_data().contains(&volume)
     };
     (schedule.never_runs_twice() || schedule.volumes.iter().any(is_shared)) && !schedule.is_global()
 }

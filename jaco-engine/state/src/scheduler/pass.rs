@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_model::model::{DeploymentName, NodeId, Replica, Timestamp};
+use jaco_model::model::{DeploymentName, NodeId, Replica, StorageName, Timestamp};
 
 use super::{
     Readings, addresses,
@@ -44,7 +44,7 @@ pub(super) struct Pass<'a> {
     /// Resources that existing replicas have reserved, for the nodes that were checked.
     reserved: BTreeMap<NodeId, Reserved>,
     /// Volumes that this call has placed on a node.
-    pinned: BTreeMap<String, NodeId>,
+    pinned: BTreeMap<StorageName, NodeId>,
 }
 
 /// Reserved resources.
@@ -184,7 +184,7 @@ impl<'a> Pass<'a> {
     }
 
     /// Returns the node that has a volume, or that gets it in this call.
-    pub(super) fn node_of_volume(&self, volume: &str) -> Option<NodeId> {
+    pub(super) fn node_of_volume(&self, volume: &StorageName) -> Option<NodeId> {
         let planned = || self.state.node_of_host_path(volume).or(self.pinned.get(volume).copied());
         self.state.volume(volume).map(|row| row.node).or_else(planned)
     }
@@ -210,7 +210,7 @@ impl<'a> Pass<'a> {
     pub(super) fn pins(&self, service: &StoredService) -> Vec<Pin> {
         let schedule = &service.schedule;
         let own = schedule.local_volumes().filter(|_| !schedule.is_global());
-        let own = own.filter_map(|volume| Some((volume.clone(), self.node_of_volume(volume)?)));
+        let own = own.filter_map(|volume| Some((volume.to_string(), self.node_of_volume(volume)?)));
         let of_group =
             VolumeGroup::of_unplaced(self, schedule).and_then(|group| group.find_data(self));
         own.chain(of_group).map(|found| self.pin(found)).collect()

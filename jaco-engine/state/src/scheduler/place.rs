@@ -16,7 +16,7 @@ use std::{
 
 use jaco_model::{
     hash::{FNV_START, fnv1a},
-    model::{Node, NodeId, NodeName, Placement, Replica},
+    model::{Node, NodeId, NodeName, Placement, Replica, StorageName},
 };
 
 use super::{
@@ -42,7 +42,7 @@ pub(super) struct CandidateNodes<'a> {
     /// Volumes of removed replicas. New replicas take them over, the last entry first.
     left_volumes: Vec<&'a ReplicaVolume>,
     /// A volume of the service that is being removed. No replica can be created before it is gone.
-    removed_volume: Option<&'a String>,
+    removed_volume: Option<&'a StorageName>,
     /// The nodes with a spare of one of its volumes. A volume that begins there would have old data.
     nodes_with_spares: Vec<NodeId>,
 }
@@ -106,9 +106,9 @@ impl<'a> CandidateNodes<'a> {
         let stranded = pins.first().and_then(|pin| {
             pass.state.find_stranded_volume(&service.deployment.name, service.name, pin.node)
         });
-        pins.extend(stranded.map(|row| pass.pin((row.name.clone(), row.node))));
+        pins.extend(stranded.map(|row| pass.pin((row.name.to_string(), row.node))));
         let requirements = service.requirements(&pins);
-        let is_removed = |name: &&String| match pass.state.volume(name) {
+        let is_removed = |name: &&StorageName| match pass.state.volume(name) {
             Some(row) => row.removing,
             None => pass.state.volume_records_named(name).any(|spare| spare.volume.removing),
         };
@@ -256,7 +256,7 @@ impl<'a> CandidateNodes<'a> {
         volume: &ReplicaVolume,
     ) -> Result<NodeId, String> {
         let elsewhere = || Refusal::Volume {
-            volume: volume.name.clone(),
+            volume: volume.name.to_string(),
             on: pass.state.node(volume.node).map(|node| node.name.clone()),
         };
         let refusal = match self.position_of(volume.node) {
@@ -324,11 +324,11 @@ impl<'a> CandidateNodes<'a> {
     }
 
     /// Makes the next replicas follow the volume of the replica that was placed here.
-    fn pin_to(&mut self, at: usize, volume: &str) {
+    fn pin_to(&mut self, at: usize, volume: &StorageName) {
         let others = u32::try_from(self.best.len()).unwrap_or(u32::MAX);
         if others > 0 {
             let on = Some(self.candidates[at].node.name.clone());
-            self.refusals.insert(Refusal::Volume { volume: volume.to_owned(), on }, others);
+            self.refusals.insert(Refusal::Volume { volume: volume.to_owned().into(), on }, others);
             self.best.clear();
         }
     }

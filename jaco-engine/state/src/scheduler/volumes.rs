@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use jaco_model::model::{Intent, NodeId, ServiceDefinition};
+use jaco_model::model::{Intent, NodeId, ServiceDefinition, StorageName};
 
 use super::{
     filter::{PlacementRequirements, find_expulsion},
@@ -22,7 +22,7 @@ impl<'a> VolumeGroup<'a> {
     /// Finds the group of a service whose first volume is about to get a node. Returns `None` for
     /// any other service, and for one from before 0.1.2. O(services of the cluster).
     pub(super) fn of_unplaced(pass: &Pass<'a>, schedule: &ServiceDefinition) -> Option<Self> {
-        let mut volumes: BTreeSet<&String> = schedule.local_volumes().collect();
+        let mut volumes: BTreeSet<&StorageName> = schedule.local_volumes().collect();
         let is_placed = volumes.iter().any(|volume| pass.node_of_volume(volume).is_some());
         if volumes.is_empty() || is_placed || schedule.is_global() || !schedule.describes_storage()
         {
@@ -53,7 +53,7 @@ impl<'a> VolumeGroup<'a> {
         for (.., service) in &self.members {
             for volume in service.schedule.local_volumes() {
                 if let Some(node) = pass.node_of_volume(volume) {
-                    return Some((volume.clone(), node));
+                    return Some((volume.to_string(), node));
                 }
             }
         }
@@ -61,7 +61,7 @@ impl<'a> VolumeGroup<'a> {
         let state = pass.state;
         for (deployment, name, service) in &self.members {
             if let Some(anonymous) = state.replica_volumes_of(deployment, name).next() {
-                return Some((anonymous.name.clone(), anonymous.node));
+                return Some((anonymous.name.to_string(), anonymous.node));
             }
             if !service.schedule.mounts_host_data() {
                 continue;

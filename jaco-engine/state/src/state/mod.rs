@@ -48,8 +48,8 @@ use jaco_model::model::{
     AccessSettings, AuditEvent, BackupSettings, ClusterId, CopyId, Deployment, DeploymentName,
     Digest, Domain, FileId, Identity, JoinToken, NamedFile, NetworkName, Node, NodeId, NodeName,
     OperatorToken, Protocol, Replica, ReplicaEvent, ReplicaId, RepoName, Sealed, ServiceName,
-    Settings, StoredCertificate, Subnet, SubnetKey, Timestamp, UpdateSettings, VirtualAddress,
-    VirtualAddressKey, VolumeBackupStatus, VolumeCopy,
+    Settings, StorageName, StoredCertificate, Subnet, SubnetKey, Timestamp, UpdateSettings,
+    VirtualAddress, VirtualAddressKey, VolumeBackupStatus, VolumeCopy,
 };
 
 pub use addresses::AddressCount;
@@ -180,7 +180,7 @@ pub struct State {
     /// The last states of failed containers that are gone, by replica and generation.
     pub(crate) failed_replicas: Table<(ReplicaId, u64), Replica>,
     /// By name and node: a global service has a volume of the same name on every node.
-    pub(crate) volumes: Table<(String, NodeId), VolumeRecord>,
+    pub(crate) volumes: Table<(StorageName, NodeId), VolumeRecord>,
     /// Volumes of one replica each, by their path in its container.
     pub(crate) replica_volumes: Table<(ReplicaId, String), ReplicaVolume>,
     /// The raft index at which each replica with such volumes was told to stop.
@@ -190,11 +190,11 @@ pub struct State {
     /// Copies of volumes, by id.
     pub(crate) copies: Table<CopyId, VolumeCopy>,
     /// The results of backups, by the names of their volumes.
-    pub(crate) volume_backups: Table<String, VolumeBackupStatus>,
+    pub(crate) volume_backups: Table<StorageName, VolumeBackupStatus>,
     /// The directories of copies that nodes must delete, by node and name.
     pub(crate) tombstones: Table<(NodeName, CopyId), Tombstone>,
     /// The rules for the copies and backups of volumes, by their owners and their names.
-    pub(crate) protections: Table<(DeploymentName, String), VolumeProtection>,
+    pub(crate) protections: Table<(DeploymentName, StorageName), VolumeProtection>,
     /// Notifications and filling disks.
     pub(crate) monitoring: Arc<MonitoringState>,
     /// The floating address, the DNS records and the witnesses.

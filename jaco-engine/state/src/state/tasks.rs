@@ -10,7 +10,7 @@ use std::{
 
 use jaco_model::model::{
     DeploymentName, Digest, Intent, Mode, NetworkName, NetworkSpec, Replica, ReplicaId, Sealed,
-    ServiceName, shares_data,
+    ServiceName, StorageName, shares_data,
 };
 
 use super::{State, StoredService, view::lowest_replica_id};
@@ -85,17 +85,21 @@ impl State {
     }
 
     /// Lists the volumes, including anonymous ones, and the host paths to which a replica or a task writes.
-    pub fn data_written_by<'a>(&'a self, replica: &'a Replica) -> impl Iterator<Item = &'a str> {
+    pub fn data_written_by<'a>(
+        &'a self,
+        replica: &'a Replica,
+    ) -> impl Iterator<Item = &'a StorageName> {
         let named =
             self.service_of_replica(replica).into_iter().flat_map(|s| s.schedule.written_data());
-        named.chain(self.volumes_of_replica(&replica.id).map(|volume| volume.name.as_str()))
+        named.chain(self.volumes_of_replica(&replica.id).map(|volume| &volume.name))
     }
 
     /// Finds a service that has started on the exclusive data of a task before the task did. The task would wait for it forever.
     #[must_use]
     pub fn find_writer_ahead_of(&self, task: &Replica) -> Option<&Arc<Replica>> {
         let exclusive = &self.task(&task.id)?.exclusive_data;
-        let is_exclusive = |data: &str| exclusive.iter().any(|claimed| shares_data(claimed, data));
+        let is_exclusive =
+            |data: &StorageName| exclusive.iter().any(|claimed| shares_data(claimed, data));
         self.replicas_on(task.node).find(|r| {
             r.is_running()
                 && r.tick.is_none()

@@ -64,7 +64,7 @@ fn full() -> State {
         credentials: Some(sealed(b"account")),
     }));
     let replica = s.state.replicas().next().expect("the deployment has replicas").clone();
-    let volumes = BTreeMap::from([("/data".to_owned(), "unnamed".to_owned())]);
+    let volumes = BTreeMap::from([("/data".to_owned(), "unnamed".into())]);
     let replicas = BTreeMap::from([(replica.id.clone(), volumes)]);
     s.run(Command::NoteVolumes(NoteVolumes { node: replica.node, replicas, removal: None }));
     let join = JoinToken {
@@ -105,12 +105,12 @@ fn full() -> State {
     s.state.tombstones.put((name("a"), "c1".into()), Arc::new(tombstone));
     let protection = super::VolumeProtection {
         deployment: name("shop"),
-        name: "shop_data".to_owned(),
+        name: "shop_data".into(),
         policy: Default::default(),
         writers: [name("db")].into(),
-        alias: Some("pgdata".to_owned()),
+        alias: Some("pgdata".into()),
     };
-    s.state.protections.put((name("shop"), "shop_data".to_owned()), Arc::new(protection));
+    s.state.protections.put((name("shop"), "shop_data".into()), Arc::new(protection));
     s.state.copies.put(copy.id.clone(), Arc::new(copy));
     s.state.transfers.put(transfer.id.clone(), Arc::new(transfer));
     let key = s.state.virtual_addresses().next().unwrap().key.clone();

@@ -5,7 +5,8 @@ use std::{collections::BTreeSet, ops::Bound, sync::Arc};
 use jaco_model::model::{
     AccessSettings, AuditEvent, BackupSettings, Deployment, DeploymentName, Digest, FileId,
     Identity, Intent, JoinToken, NamedFile, Node, NodeId, NodeName, OperatorToken, Protocol,
-    Replica, ReplicaEvent, ReplicaId, RouteDefinition, Sealed, ServiceName, Settings, Slot, Volume,
+    Replica, ReplicaEvent, ReplicaId, RouteDefinition, Sealed, ServiceName, Settings, Slot,
+    StorageName, Volume,
 };
 
 use super::{Cluster, State, StoredRevision, StoredService, StoredTraefikConfig};
@@ -289,14 +290,14 @@ impl State {
     }
     /// Returns a volume by its engine name. If services use one on several nodes, returns the first node's.
     #[must_use]
-    pub fn volume(&self, engine_name: &str) -> Option<&Arc<Volume>> {
+    pub fn volume(&self, engine_name: &StorageName) -> Option<&Arc<Volume>> {
         self.volume_records_named(engine_name)
             .find(|record| !record.spare)
             .map(|record| &record.volume)
     }
     /// Returns a volume of the engine on one node.
     #[must_use]
-    pub fn volume_on(&self, engine_name: &str, node: NodeId) -> Option<&Arc<Volume>> {
+    pub fn volume_on(&self, engine_name: &StorageName, node: NodeId) -> Option<&Arc<Volume>> {
         self.volume_record(engine_name, node).map(|record| &record.volume)
     }
     /// Volumes that a deployment created.

@@ -19,7 +19,11 @@ fn summarize(state: &State, record: &VolumeRecord) -> VolumeSummary {
     let own =
         list_users(state, record).filter(|(deployment, ..)| **deployment == volume.deployment);
     VolumeSummary {
-        name: if record.is_replaced_path() { record.location() } else { volume.name.clone() },
+        name: if record.is_replaced_path() {
+            record.location().into()
+        } else {
+            volume.name.clone()
+        },
         node: state.node_name(volume.node),
         deployment: volume.deployment.clone(),
         services: own.map(|(_, service, _)| service.clone()).collect(),
@@ -36,7 +40,7 @@ pub fn volume_details(state: &State) -> Vec<(Arc<VolumeRecord>, VolumeDetails)> 
         let user = |(deployment, service, planned): ServiceInForce<'_>| {
             let schedule = &planned.schedule;
             let is_named = schedule.volumes.contains(name) && schedule.describes_storage();
-            let writes = !is_named || schedule.written_data().contains(&name.as_str());
+            let writes = !is_named || schedule.written_data().contains(&name);
             VolumeUser { deployment: deployment.clone(), service: service.clone(), writes }
         };
         let mut details = VolumeDetails::from_summary(summarize(state, record));

@@ -421,7 +421,7 @@ pub fn inactive_services() -> InactiveServices {
 pub fn transfer() -> Transfer {
     let volume = VolumeRef {
         id: "shop/data".into(),
-        name: "jaco_shop_data".to_owned(),
+        name: "jaco_shop_data".into(),
         deployment: name("shop"),
     };
     Transfer::new("seed", TransferOperation::Move, vec![volume], name("a"), name("b"))

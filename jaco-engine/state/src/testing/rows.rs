@@ -22,7 +22,7 @@ const NODES: [&str; 3] = ["a", "b", "c"];
 pub(crate) fn volume(key: &str) -> VolumeRef {
     VolumeRef {
         id: format!("shop/{key}").into(),
-        name: format!("jaco_shop_{key}"),
+        name: format!("jaco_shop_{key}").into(),
         deployment: name("shop"),
     }
 }

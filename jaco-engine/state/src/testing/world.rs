@@ -52,7 +52,7 @@ pub fn sidecar_of(main: &str) -> ServiceDefinition {
 #[must_use]
 pub fn stateful(replicas: u32, volume: &str) -> ServiceDefinition {
     ServiceDefinition {
-        volumes: vec![volume.to_owned()],
+        volumes: vec![volume.to_owned().into()],
         stateful: true,
         update: UpdateConfig::default_for(true),
         ..service(replicas)

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use jaco_model::model::{
     CopyConsistency, CopyId, CopyRole, DeploymentName, Digest, Intent, NodeName, Replica,
-    RevisionOrigin, ServiceDefinition, ServiceName, Timestamp, TransferPhase, VolumeKind,
-    VolumeRef,
+    RevisionOrigin, ServiceDefinition, ServiceName, StorageName, Timestamp, TransferPhase,
+    VolumeKind, VolumeRef,
 };
 
 use crate::{
@@ -34,9 +34,9 @@ impl State {
         name: &'a DeploymentName,
         service: &'a ServiceName,
         schedule: &'a ServiceDefinition,
-    ) -> Vec<&'a str> {
+    ) -> Vec<&'a StorageName> {
         let mut written = schedule.written_data();
-        written.extend(self.replica_volumes_of(name, service).map(|volume| volume.name.as_str()));
+        written.extend(self.replica_volumes_of(name, service).map(|volume| &volume.name));
         written
     }
 
@@ -56,7 +56,7 @@ impl State {
         let mut copied: Vec<&VolumeRecord> = Vec::new();
         for data in written {
             if data.starts_with('/') {
-                scope.uncopyable.insert(data.to_owned());
+                scope.uncopyable.insert(data.to_owned().into());
             }
             let policy = self.own_policy(name, data);
             for record in self.volume_records_named(data).filter(|record| !record.spare) {

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 
 use jaco_model::model::{
     DeploymentName, ImageUpdate, ImageUpdateState, RegistryBuild, RegistryPath, ServiceName,
-    Timestamp, UpdatePolicy, read_tag, units,
+    StorageName, Timestamp, UpdatePolicy, read_tag, units,
 };
 
 use super::EffectiveRules;
@@ -74,7 +74,7 @@ impl State {
     pub fn is_unversioned_writer(&self, name: &DeploymentName, service: &ServiceName) -> bool {
         self.active_service(name, service).is_some_and(|StoredService { schedule, .. }| {
             let written = self.list_written_data(name, service, schedule);
-            let is_kept = |data: &&str| !self.own_policy(name, data).is_disposable;
+            let is_kept = |data: &&StorageName| !self.own_policy(name, data).is_disposable;
             !has_major_version(&schedule.image) && written.iter().any(is_kept)
         })
     }

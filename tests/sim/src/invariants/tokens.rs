@@ -43,7 +43,7 @@ impl AtBackup {
     /// Returns whether the backup has chosen another node for a volume that did not exist yet. The
     /// restored cluster creates the volume there, and lists the one with this token as a spare.
     fn places_elsewhere(&self, token: &DataToken) -> bool {
-        let planned = self.state.volume(&token.storage);
+        let planned = self.state.volume(&token.storage.as_str().into());
         planned.is_some_and(|volume| self.state.node_name(volume.node).as_str() != token.host)
     }
 }
@@ -124,7 +124,10 @@ impl ExpectedToken {
                 })
             }
             _ => state.active_revision(&deployment.name).is_some_and(|revision| {
-                revision.services.values().any(|s| s.schedule.volumes.contains(&self.token.storage))
+                revision
+                    .services
+                    .values()
+                    .any(|s| s.schedule.volumes.contains(&self.token.storage.as_str().into()))
             }),
         })
     }

@@ -160,7 +160,7 @@ impl UpdateSite {
     /// Returns the node of the database's volume.
     pub fn find_home(&self) -> NodeName {
         let state = self.site.state();
-        state.node_name(state.volume("jaco_shop_data").expect("the shop has data").node)
+        state.node_name(state.volume(&"jaco_shop_data".into()).expect("the shop has data").node)
     }
 
     /// Lets the containers act on the data.

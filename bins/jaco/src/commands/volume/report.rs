@@ -35,7 +35,9 @@ pub(super) fn describe_plan(transfer: &VolumeTransfer) -> String {
 /// Lists the volumes that go into a backup. The copy from which it is written may have more.
 pub(super) fn list_archived(backup: &VolumeTransfer) -> Vec<VolumeRef> {
     let mut volumes = backup.volumes.clone();
-    volumes.retain(|volume| backup.archived.is_empty() || backup.archived.contains(&volume.name));
+    volumes.retain(|volume| {
+        backup.archived.is_empty() || backup.archived.contains(&volume.name.to_string())
+    });
     volumes
 }
 

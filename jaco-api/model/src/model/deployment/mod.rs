@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ContainerSpec, DeploymentName, NetworkName, NodeName, Password, RouteDefinition, RunHistory,
-    ServiceDefinition, ServiceName, Timestamp, VolumeName,
+    ServiceDefinition, ServiceName, StorageName, Timestamp, VolumeName,
 };
 
 /// A network of a deployment.
@@ -51,7 +51,7 @@ impl NetworkSpec {
 #[serde(default)]
 pub struct VolumeSpec {
     /// The volume's name in the engine.
-    pub engine_name: String,
+    pub engine_name: StorageName,
     /// True if it must already exist in the engine. JACO never removes it.
     pub external: bool,
     /// Driver; empty means `local`.
@@ -68,8 +68,8 @@ pub struct VolumeSpec {
 impl VolumeSpec {
     /// Returns the default name in the engine: `jaco_<deployment>_<volume>`.
     #[must_use]
-    pub fn engine_name(deployment: &DeploymentName, volume: &VolumeName) -> String {
-        format!("jaco_{deployment}_{volume}")
+    pub fn engine_name(deployment: &DeploymentName, volume: &VolumeName) -> StorageName {
+        format!("jaco_{deployment}_{volume}").into()
     }
 }
 

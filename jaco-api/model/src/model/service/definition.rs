@@ -10,7 +10,7 @@ use super::{
 };
 use crate::model::{
     AnonymousPolicies, CopyPolicy, CronSchedule, Digest, FileId, NetworkName, NodeName, Replica,
-    RevisionOrigin, ServiceName, Span, UpdateRules, container::is_default, runs_on,
+    RevisionOrigin, ServiceName, Span, StorageName, UpdateRules, container::is_default, runs_on,
 };
 
 /// Number of starts of a scheduled run whose restart policy has no limit.
@@ -51,7 +51,7 @@ pub struct ServiceDefinition {
     pub depends_on: BTreeMap<ServiceName, DependencyCondition>,
     /// Names of the volumes that it mounts. Replicas with [local volumes](Self::local_volumes) stay on their node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub volumes: Vec<String>,
+    pub volumes: Vec<StorageName>,
     /// True if it has a volume or a bind mount.
     #[serde(default)]
     pub stateful: bool,
@@ -122,7 +122,7 @@ pub struct ServiceDefinition {
     pub storage: ServiceStorage,
     /// The rules for copies, backups and failover, by the engine names of the volumes that have any.
     #[serde(skip)]
-    pub copy_policies: BTreeMap<String, CopyPolicy>,
+    pub copy_policies: BTreeMap<StorageName, CopyPolicy>,
     /// The ports that it publishes on single addresses.
     #[serde(skip)]
     pub bound_ports: Vec<BoundPort>,
@@ -134,7 +134,7 @@ pub struct ServiceDefinition {
     pub image_platforms: BTreeSet<String>,
     /// The digests of the initial content of volumes, by their engine names.
     #[serde(skip)]
-    pub initial_contents: BTreeMap<String, Digest>,
+    pub initial_contents: BTreeMap<StorageName, Digest>,
     /// The digests of the content that its containers mount.
     #[serde(skip)]
     pub mounted_contents: BTreeSet<Digest>,

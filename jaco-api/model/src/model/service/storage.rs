@@ -6,19 +6,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{UpdateOrder, definition::ServiceDefinition};
-use crate::model::Digest;
+use crate::model::{Digest, StorageName};
 
 /// The facts about the mounts of a service. Volumes are identified by their engine names.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServiceStorage {
     /// The access to each volume and absolute path.
-    pub access: BTreeMap<String, StorageAccess>,
+    pub access: BTreeMap<StorageName, StorageAccess>,
     /// The server and the export of each network volume.
-    pub network_addresses: BTreeMap<String, String>,
+    pub network_addresses: BTreeMap<StorageName, String>,
     /// The relative path that each volume stores, for the volumes that store one.
-    pub relative_paths: BTreeMap<String, String>,
+    pub relative_paths: BTreeMap<StorageName, String>,
     /// The volumes that hold sent files, by path in the container.
-    pub file_volumes: BTreeMap<String, String>,
+    pub file_volumes: BTreeMap<String, StorageName>,
     /// The paths in the container at which it mounts data. Schedules are not encrypted, so these are only digests of the paths.
     pub target_digests: BTreeSet<String>,
 }
@@ -44,8 +44,8 @@ impl ServiceDefinition {
     }
 
     /// Records a mount of a volume or of an absolute path. One writable mount makes the service a writer.
-    pub fn describe_mount(&mut self, source: &str, writes: bool) {
-        let access = self.storage.access.entry(source.to_owned()).or_insert(StorageAccess::Read);
+    pub fn describe_mount(&mut self, source: &StorageName, writes: bool) {
+        let access = self.storage.access.entry(source.clone()).or_insert(StorageAccess::Read);
         if writes {
             *access = StorageAccess::Write;
         }
@@ -63,18 +63,18 @@ impl ServiceDefinition {
     }
 
     /// Records that a volume is on a network file system, at this address.
-    pub fn describe_network_volume(&mut self, volume: &str, address: &str) {
-        self.storage.network_addresses.insert(volume.to_owned(), address.to_owned());
+    pub fn describe_network_volume(&mut self, volume: &StorageName, address: &str) {
+        self.storage.network_addresses.insert(volume.clone(), address.to_owned());
     }
 
     /// Records the relative path that a volume stores.
-    pub fn describe_path(&mut self, volume: &str, path: &str) {
-        self.storage.relative_paths.insert(volume.to_owned(), path.to_owned());
+    pub fn describe_path(&mut self, volume: &StorageName, path: &str) {
+        self.storage.relative_paths.insert(volume.clone(), path.to_owned());
     }
 
     /// Records the volume that holds the sent file at a path in the container.
-    pub fn describe_file(&mut self, target: &str, volume: &str) {
-        self.storage.file_volumes.insert(target.to_owned(), volume.to_owned());
+    pub fn describe_file(&mut self, target: &str, volume: &StorageName) {
+        self.storage.file_volumes.insert(target.to_owned(), volume.clone());
     }
 
     /// Adds what the placement of a main service must know of the storage of its sidecar.
@@ -87,23 +87,23 @@ impl ServiceDefinition {
 
     /// Returns the server and the export of a network volume, or `None` for any other volume.
     #[must_use]
-    pub fn network_address(&self, volume: &str) -> Option<&str> {
+    pub fn network_address(&self, volume: &StorageName) -> Option<&str> {
         self.storage.network_addresses.get(volume).map(String::as_str)
     }
 
     /// Lists the volumes that bind its replicas to a node: all except network volumes.
-    pub fn local_volumes(&self) -> impl Iterator<Item = &String> {
+    pub fn local_volumes(&self) -> impl Iterator<Item = &StorageName> {
         self.volumes.iter().filter(|volume| self.network_address(volume).is_none())
     }
 
     /// Lists the volumes that store relative paths, with these paths.
-    pub fn relative_paths(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.storage.relative_paths.iter().map(|(volume, path)| (volume.as_str(), path.as_str()))
+    pub fn relative_paths(&self) -> impl Iterator<Item = (&StorageName, &str)> {
+        self.storage.relative_paths.iter().map(|(volume, path)| (volume, path.as_str()))
     }
 
     /// Lists the paths in the container of sent files that may become data, with the volumes that hold them.
-    pub fn file_volumes(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.storage.file_volumes.iter().map(|(target, volume)| (target.as_str(), volume.as_str()))
+    pub fn file_volumes(&self) -> impl Iterator<Item = (&str, &StorageName)> {
+        self.storage.file_volumes.iter().map(|(target, volume)| (target.as_str(), volume))
     }
 
     /// Returns whether it mounts an absolute path that may hold data.
@@ -130,10 +130,10 @@ impl ServiceDefinition {
     /// Lists the volumes and absolute paths to which it writes, without anonymous volumes. Without a description, a service
     /// that stops first counts as a writer of all its volumes.
     #[must_use]
-    pub fn written_data(&self) -> Vec<&str> {
+    pub fn written_data(&self) -> Vec<&StorageName> {
         if !self.describes_storage() {
             return match self.update.order {
-                UpdateOrder::StopFirst => self.volumes.iter().map(String::as_str).collect(),
+                UpdateOrder::StopFirst => self.volumes.iter().collect(),
                 UpdateOrder::StartFirst => Vec::new(),
             };
         }
@@ -143,7 +143,7 @@ impl ServiceDefinition {
             // A sent file is not a volume until a container has written to it.
             let is_data = source.starts_with('/') || self.volumes.contains(source);
             if is_data && *access == StorageAccess::Write {
-                written.push(source.as_str());
+                written.push(source);
             }
         }
         written

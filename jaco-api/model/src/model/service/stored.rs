@@ -88,17 +88,17 @@ impl ServiceDefinition {
         let name_after = |prefix: &str| label.strip_prefix(prefix).map(str::to_owned);
 
         if let Some(source) = name_after(ACCESS) {
-            self.storage.access.insert(source, parse_access(value)?);
+            self.storage.access.insert(source.into(), parse_access(value)?);
         } else if let Some(volume) = name_after(NETWORK_ADDRESS) {
-            self.storage.network_addresses.insert(volume, value.to_owned());
+            self.storage.network_addresses.insert(volume.into(), value.to_owned());
         } else if let Some(volume) = name_after(RELATIVE_PATH) {
-            self.storage.relative_paths.insert(volume, value.to_owned());
+            self.storage.relative_paths.insert(volume.into(), value.to_owned());
         } else if let Some(target) = name_after(FILE_VOLUME) {
-            self.storage.file_volumes.insert(target, value.to_owned());
+            self.storage.file_volumes.insert(target, value.into());
         } else if let Some(digest) = name_after(TARGET_DIGEST) {
             self.storage.target_digests.insert(digest);
         } else if let Some(volume) = name_after(COPY_POLICY) {
-            self.copy_policies.insert(volume, crate::json::decode_stored(value.as_bytes())?);
+            self.copy_policies.insert(volume.into(), crate::json::decode_stored(value.as_bytes())?);
         } else if label == BOUND_PORTS {
             self.bound_ports = crate::json::decode_stored(value.as_bytes())?;
         } else if let Some(name) = name_after(PAGE) {
@@ -106,7 +106,7 @@ impl ServiceDefinition {
         } else if label == IMAGE_PLATFORMS {
             self.image_platforms = value.split_whitespace().map(str::to_owned).collect();
         } else if let Some(volume) = name_after(INITIAL_CONTENT) {
-            self.initial_contents.insert(volume, parse(value)?);
+            self.initial_contents.insert(volume.into(), parse(value)?);
         } else if label == MOUNTED_CONTENTS {
             self.mounted_contents = parse_list(value)?;
         } else if let Some(path) = name_after(NODES_WITH_PATH) {
@@ -127,16 +127,17 @@ impl ServiceDefinition {
         for (source, access) in &self.storage.access {
             labels.insert(format!("{ACCESS}{source}"), encode_access(*access).to_owned());
         }
-        let texts = [
-            (NETWORK_ADDRESS, &self.storage.network_addresses),
-            (RELATIVE_PATH, &self.storage.relative_paths),
-            (FILE_VOLUME, &self.storage.file_volumes),
-            (PAGE, &self.pages),
-        ];
-        for (prefix, entries) in texts {
-            for (name, text) in entries {
-                labels.insert(format!("{prefix}{name}"), text.clone());
-            }
+        for (volume, address) in &self.storage.network_addresses {
+            labels.insert(format!("{NETWORK_ADDRESS}{volume}"), address.clone());
+        }
+        for (volume, path) in &self.storage.relative_paths {
+            labels.insert(format!("{RELATIVE_PATH}{volume}"), path.clone());
+        }
+        for (target, volume) in &self.storage.file_volumes {
+            labels.insert(format!("{FILE_VOLUME}{target}"), volume.to_string());
+        }
+        for (name, page) in &self.pages {
+            labels.insert(format!("{PAGE}{name}"), page.clone());
         }
         for digest in &self.storage.target_digests {
             labels.insert(format!("{TARGET_DIGEST}{digest}"), String::new());

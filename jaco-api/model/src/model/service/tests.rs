@@ -56,8 +56,8 @@ fn reserved_labels_become_fields() {
     assert_eq!(service.storage.access["share"], StorageAccess::Read);
     assert_eq!(service.written_data(), ["/srv", "data"]);
     assert_eq!(Vec::from_iter(service.local_volumes()), ["data"]);
-    assert_eq!(Vec::from_iter(service.relative_paths()), [("data", "./data")]);
-    assert_eq!(Vec::from_iter(service.file_volumes()), [("/etc/app.conf", "file")]);
+    assert_eq!(Vec::from_iter(service.relative_paths()), [(&"data".into(), "./data")]);
+    assert_eq!(Vec::from_iter(service.file_volumes()), [("/etc/app.conf", &"file".into())]);
     assert!(!service.leaves_uncovered("/var/lib/data"));
     assert!(service.leaves_uncovered("/cache"));
     assert_eq!(service.copy_policies["data"].consistency, CopyConsistency::Stop);

@@ -1,4 +1,4 @@
-//! The ids of volumes, transfers, copies and backups.
+//! The ids of volumes, transfers, copies and backups, and the names of storage.
 //!
 //! Each kind of id has its own type, so that one cannot be passed for another or compared with it.
 //! They accept any string: the cluster assigns ids, only it knows whether one exists, and whatever
@@ -108,6 +108,13 @@ id! {
     /// The id of a volume, such as `shop/data`. Requests also accept the volume's name in the
     /// container engine.
     VolumeId
+}
+id! {
+    /// The name of a volume's storage: its name in the container engine, such as `jaco_shop_data`.
+    ///
+    /// A directory of one node is named `<node>:<path>`. In a schedule, an absolute path stands for
+    /// that directory on whichever node runs the service.
+    StorageName
 }
 id! {
     /// The id of a transfer.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::transfer::TransferKind;
-use crate::model::{Digest, Identity, Timestamp};
+use crate::model::{Digest, Identity, StorageName, Timestamp};
 
 /// The number of hexadecimal digits of an id.
 const ID_CHARS: usize = 24;
@@ -44,7 +44,7 @@ impl Lineage {
     /// Returns the lineage of data from before 0.1.3. Volumes, copies and backups of that time have
     /// only their name in common, so it derives from the name, and none of them needs a migration.
     #[must_use]
-    pub fn inherited(name: &str) -> Self {
+    pub fn inherited(name: &StorageName) -> Self {
         Self::new(&format!("inherited {name}"), Timestamp(0), None)
     }
 
@@ -72,12 +72,12 @@ impl Lineage {
 #[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Lineages(pub BTreeMap<String, Lineage>);
+pub struct Lineages(pub BTreeMap<StorageName, Lineage>);
 
 impl Lineages {
     /// Returns the lineage of a volume. One that was not recorded is from before 0.1.3.
     #[must_use]
-    pub fn of(&self, name: &str) -> Lineage {
+    pub fn of(&self, name: &StorageName) -> Lineage {
         self.0.get(name).cloned().unwrap_or_else(|| Lineage::inherited(name))
     }
 
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn forks_stay_related_and_a_reused_name_does_not() {
-        let first = Lineages::default().of("jaco_shop_data");
+        let first = Lineages::default().of(&"jaco_shop_data".into());
         let restored = first.fork("restore", Timestamp(5), None);
         let promoted = restored.fork("failover", Timestamp(9), None);
 

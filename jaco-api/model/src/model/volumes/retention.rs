@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     backup::{BackedUpVolume, VolumeBackup},
+    ids::StorageName,
     lineage::Lineage,
     transfer::VolumeRef,
 };
@@ -66,12 +67,12 @@ impl BackupRetention {
 struct BackupSeries<'a> {
     /// The newest first.
     backups: Vec<&'a VolumeBackup>,
-    name: &'a str,
+    name: &'a StorageName,
 }
 
 impl<'a> BackupSeries<'a> {
     /// Finds the series to which a volume in a backup belongs.
-    fn find(all: &'a [VolumeBackup], member: &VolumeBackup, name: &'a str) -> Self {
+    fn find(all: &'a [VolumeBackup], member: &VolumeBackup, name: &'a StorageName) -> Self {
         let lineage = member.lineages.of(name);
         let belongs = |other: &&VolumeBackup| {
             other.is_dump == member.is_dump
@@ -228,7 +229,7 @@ mod tests {
         BackupRetention { last: 1, hourly: 0, daily: 0, weekly: 0, monthly: 0, yearly: 0 };
 
     fn with_lineage(mut backup: VolumeBackup, lineage: &Lineage) -> VolumeBackup {
-        backup.lineages.0.insert("data".to_owned(), lineage.clone());
+        backup.lineages.0.insert("data".into(), lineage.clone());
         backup
     }
 

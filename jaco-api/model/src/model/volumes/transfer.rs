@@ -8,7 +8,9 @@ use super::standby::StandbyStatus;
 use super::{
     backup::VolumeBackup, copy_policy::CopyConsistency, lineage::Lineages, volume_location,
 };
-use crate::model::{CopyId, DeploymentName, Digest, Identity, NodeName, Span, Timestamp, VolumeId};
+use crate::model::{
+    CopyId, DeploymentName, Digest, Identity, NodeName, Span, StorageName, Timestamp, VolumeId,
+};
 
 /// Prefix of the engine volumes that have replaced a directory of a host.
 pub const PATH_VOLUME_PREFIX: &str = "jaco-path_";
@@ -141,7 +143,7 @@ pub struct VolumeRef {
     /// The name that people know, such as `shop/data`.
     pub id: VolumeId,
     /// The name in revisions: an engine name, or `<node>:<path>`.
-    pub name: String,
+    pub name: StorageName,
     /// Its owner.
     pub deployment: DeploymentName,
 }

@@ -199,7 +199,7 @@ fn permit_adoption(
             permit_change(who, &present.volume.deployment)?;
             continue;
         }
-        let resource = Resource::Volume { name: name.clone(), writes: true };
+        let resource = Resource::Volume { name: name.to_string(), writes: true };
         let is_hosts = record.adopted
             && !name.starts_with(&format!("jaco_{deployment}_"))
             && !owners.is_shared(&resource);

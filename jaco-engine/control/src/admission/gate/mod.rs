@@ -26,7 +26,7 @@ use jaco_model::{
     error::ApiError,
     model::{
         DeploymentDefinition, DeploymentName, DeploymentPhase, NetworkName, Principal,
-        ResourceKind, ServiceName,
+        ResourceKind, ServiceName, StorageName,
     },
 };
 use jaco_state::state::State;
@@ -165,6 +165,7 @@ fn warn_about_accident(state: &State, proposal: Proposal<'_>, found: &Use) -> Op
     let hint = match (&found.resource, name.kind) {
         (Resource::Volume { name, writes: false }, _) => {
             let mut specs = document.volumes.values();
+            let name = &StorageName::from(name.as_str());
             let is_external = specs.any(|spec| spec.external && spec.engine_name == *name);
             // The checks of storage warn about a volume that the owner still mounts.
             let is_mounted = state

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jaco_model::model::{
     DeploymentDefinition, DeploymentName, FILE_VOLUME_PREFIX, Node, NodeStatus, ResourceKind,
-    ResourceName, RouteDefinition, TlsMode, path_below,
+    ResourceName, RouteDefinition, StorageName, TlsMode, path_below,
 };
 use jaco_state::state::{ResourceUsers, State};
 
@@ -62,6 +62,7 @@ impl<'a> Owners<'a> {
         let owner = match resource {
             Resource::Volume { name, .. } => {
                 let mut specs = document.volumes.values();
+                let name = &StorageName::from(name.as_str());
                 self.find_for_volume(name, own, specs.any(|s| s.external && s.engine_name == *name))
             }
             Resource::Share(address) => self.find_for_share(address, own),
@@ -94,9 +95,10 @@ impl<'a> Owners<'a> {
         }
         let Some(name) = resource.to_name() else { return false };
         let other = match resource {
-            Resource::Volume { name, .. } => {
-                Some(ResourceName::new(ResourceKind::Volume, &self.state.describe_volume(name)))
-            }
+            Resource::Volume { name, .. } => Some(ResourceName::new(
+                ResourceKind::Volume,
+                &self.state.describe_volume(&name.as_str().into()),
+            )),
             _ => wildcard_of(&name),
         };
         shared.contains(&name) || other.is_some_and(|other| shared.contains(&other))
@@ -105,7 +107,7 @@ impl<'a> Owners<'a> {
     /// Returns the owner of a volume, by the strongest evidence that there is.
     pub(super) fn find_for_volume(
         &self,
-        name: &str,
+        name: &StorageName,
         own: &DeploymentName,
         is_external: bool,
     ) -> Owner {
@@ -121,7 +123,7 @@ impl<'a> Owners<'a> {
         let is_on_host = !external.is_empty() || found().next().is_some();
         let declared = || {
             let declaring = self.state.live_revisions().filter(|(_, revision)| {
-                revision.volumes.values().any(|spec| !spec.external && spec.engine_name == name)
+                revision.volumes.values().any(|spec| !spec.external && spec.engine_name == *name)
             });
             prefer_other(declaring.map(|(deployment, _)| deployment), own)
         };

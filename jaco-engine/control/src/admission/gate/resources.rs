@@ -177,8 +177,9 @@ fn list_in_schedule(schedule: &ServiceDefinition) -> impl Iterator<Item = Resour
     let ports = ports.iter().filter_map(|port| port.published).map(Resource::Port);
     let files = files.iter().cloned().map(Resource::File);
     // A node delivers files to a volume even if the container mounts it read-only.
-    let filled =
-        initial_contents.keys().map(|name| Resource::Volume { name: name.clone(), writes: true });
+    let filled = initial_contents
+        .keys()
+        .map(|name| Resource::Volume { name: name.to_string(), writes: true });
     let sent =
         mounted_contents.iter().chain(initial_contents.values()).copied().map(Resource::SentFile);
     ports.chain(files).chain(filled).chain(sent)

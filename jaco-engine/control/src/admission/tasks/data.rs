@@ -7,7 +7,7 @@ use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         ContainerSpec, DeploymentName, Hazard, Health, Intent, Mount, MountSource, NodeId, Replica,
-        ReplicaId, ReplicaState, ServiceDefinition, ServiceName, shares_data,
+        ReplicaId, ReplicaState, ServiceDefinition, ServiceName, StorageName, shares_data,
     },
 };
 use jaco_state::{
@@ -38,7 +38,7 @@ pub(super) fn mount_anonymous_volumes(
             spec.mounts.iter_mut().find(|mount| mount.target.trim_end_matches('/') == volume.path);
         match at_path.map(|mount| &mut mount.source) {
             Some(MountSource::Volume { name, .. }) if name.is_empty() => {
-                name.clone_from(&volume.name)
+                *name = volume.name.to_string()
             }
             Some(_) => continue,
             None => spec.mounts.push(Mount::volume(&volume.name, &volume.path)),
@@ -77,7 +77,7 @@ pub(super) fn choose_node(
         let message = format!("no node can run a task of {name}/{}: {why}", task.service);
         ApiError::new(code, message).with("hint", "check `jaco node ls` and `jaco volume ls`")
     };
-    let locate = |volume: &String| {
+    let locate = |volume: &StorageName| {
         let found =
             source.found.iter().map(|record| &record.volume).find(|found| found.name == *volume);
         state.volume(volume).or(found).map(|volume| volume.node)
@@ -122,9 +122,9 @@ pub(super) fn list_new_volumes(
     schedule: &ServiceDefinition,
     node: NodeId,
 ) -> Vec<VolumeRecord> {
-    let describe = |name: &String| {
+    let describe = |name: &StorageName| {
         let declared = document.volumes.iter().find(|(_, spec)| spec.engine_name == *name);
-        let path = schedule.relative_paths().find(|(volume, _)| volume == name);
+        let path = schedule.relative_paths().find(|(volume, _)| *volume == name);
         let key = path.map(|(_, path)| path).or(declared.map(|(key, _)| key.as_str()));
         let is_external = declared.is_some_and(|(_, spec)| spec.external);
         let found = found.iter().find(|record| record.volume.name == *name).cloned();
@@ -154,7 +154,11 @@ fn may_start(replica: &Replica) -> bool {
 
 /// Lists the writers of a volume that `node` does not hold back for a task: running services, other tasks, and the replicas
 /// of other nodes.
-pub(super) fn list_writers<'a>(state: &'a State, data: &str, node: NodeId) -> Vec<&'a ReplicaId> {
+pub(super) fn list_writers<'a>(
+    state: &'a State,
+    data: &StorageName,
+    node: NodeId,
+) -> Vec<&'a ReplicaId> {
     let is_writer = |replica: &Replica| {
         let is_local = replica.node == node;
         let is_reachable = is_local
@@ -173,7 +177,7 @@ pub(super) fn list_writers<'a>(state: &'a State, data: &str, node: NodeId) -> Ve
 pub(super) fn warn_about_writers(
     state: &State,
     TaskRequest { deployment, service, .. }: &TaskRequest,
-    (data, node): (&str, NodeId),
+    (data, node): (&StorageName, NodeId),
     writers: &[&ReplicaId],
     is_second_copy: bool,
 ) -> Diagnostic {
@@ -183,7 +187,7 @@ pub(super) fn warn_about_writers(
     let name = writer.map_or_else(|| "another deployment".to_owned(), ToString::to_string);
     let volume = state
         .volume_record(data, node)
-        .map_or_else(|| data.to_owned(), |record| state.volume_id(record).into());
+        .map_or_else(|| data.to_string(), |record| state.volume_id(record).into());
     let message = format!("{name} is running and writes to {volume}, which the task mounts too");
     if is_second_copy && writer.is_some_and(|id| is_same(id)) {
         let hint =

@@ -153,7 +153,7 @@ impl TaskRequest {
         for data in task.planned.schedule.written_data() {
             let writers = data::list_writers(state, data, node);
             if writers.iter().all(|writer| state.task(writer).is_some()) {
-                task.exclusive_data.push(data.to_owned());
+                task.exclusive_data.push(data.to_string());
             }
             if !writers.is_empty() {
                 warnings.push(data::warn_about_writers(

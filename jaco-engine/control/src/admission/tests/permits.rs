@@ -40,7 +40,7 @@ fn deploy(world: &mut World, deployment: &str, keys: &str) {
 /// Lets the node `a` report a volume.
 fn find_volume(world: &mut World, volume: &str, owner: &str, is_external: bool) {
     let node = world.node_id("a");
-    let found = vec![VolumeRecord::new(volume, node, &name(owner), is_external)];
+    let found = vec![VolumeRecord::new(&volume.into(), node, &name(owner), is_external)];
     let records = RecordVolumes { node, found, confirmed: BTreeMap::new(), is_inventory: false };
     assert_eq!(world.command(Command::RecordVolumes(records)), Outcome::Done);
 }
@@ -49,7 +49,7 @@ fn volume_of(deployment: &str) -> VolumeRef {
     let id = format!("{deployment}/data");
     VolumeRef {
         id: id.into(),
-        name: format!("jaco_{deployment}_data"),
+        name: format!("jaco_{deployment}_data").into(),
         deployment: name(deployment),
     }
 }
@@ -146,7 +146,7 @@ fn a_team_transfers_its_own_volumes_but_none_of_the_host() {
     assert_eq!(transfer(&team, volume_of("a-app")), Some(ErrorCode::PermissionDenied));
 
     for of_host in ["pgdata", "/srv/unused"] {
-        let volume = VolumeRef { name: of_host.to_owned(), ..volume_of("b-app") };
+        let volume = VolumeRef { name: of_host.to_owned().into(), ..volume_of("b-app") };
         assert_eq!(transfer(&team, volume.clone()), Some(ErrorCode::PermissionDenied), "{of_host}");
         assert_eq!(transfer(&Principal { role: Role::Admin, ..deployer() }, volume), None);
     }

@@ -1,8 +1,9 @@
 //! Describes the data that the containers of a manifest can reach, so that two manifests can be compared.
 
 use jaco_model::model::{
-    DeploymentDefinition, Mount, MountSource, NodeName, ServiceName, binds_host_directory,
-    image_repository, is_system_path, network_address, path_below, volume_location,
+    DeploymentDefinition, Mount, MountSource, NodeName, ServiceName, StorageName,
+    binds_host_directory, image_repository, is_system_path, network_address, path_below,
+    volume_location,
 };
 use jaco_state::state::{State, is_host_path};
 
@@ -10,7 +11,7 @@ use jaco_state::state::{State, is_host_path};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum DataRoot {
     /// A volume of the engine.
-    Volume(String),
+    Volume(StorageName),
     /// The servers of network file systems.
     Network,
     /// The file system of a node, or of any node.
@@ -102,7 +103,7 @@ pub(super) fn list_accesses(document: &DeploymentDefinition) -> Vec<DataAccess<'
                     let (root, path) = match (network_address(driver_opts), device) {
                         (Some(address), _) => (DataRoot::Network, address),
                         (None, Some(device)) => (host.clone(), device.clone()),
-                        (None, None) => (DataRoot::Volume(name.clone()), ".".to_owned()),
+                        (None, None) => (DataRoot::Volume(name.as_str().into()), ".".to_owned()),
                     };
                     (root, join_path(&path, subpath.as_deref().unwrap_or_default()))
                 }
@@ -174,7 +175,7 @@ pub(in crate::admission) fn without_own_paths(
     state: &State,
     mut document: DeploymentDefinition,
 ) -> DeploymentDefinition {
-    let recorded = state.volumes_of(&document.deployment).map(|volume| volume.name.as_str());
+    let recorded = state.volumes_of(&document.deployment).map(|volume| &volume.name);
     let described = document.services.values().flat_map(|(schedule, _)| schedule.relative_paths());
     let names = recorded.filter(|name| is_host_path(name)).chain(described.map(|(name, _)| name));
     let own: Vec<String> = names.map(|name| volume_location(name).to_owned()).collect();

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use jaco_model::{
     error::{ApiError, ErrorSubcode},
-    model::{Lineage, Timestamp, VolumeBackup, VolumeId},
+    model::{Lineage, StorageName, Timestamp, VolumeBackup, VolumeId},
 };
 use jaco_state::state::State;
 
@@ -18,7 +18,7 @@ pub(crate) struct BackupHistory<'a> {
     /// The id that the request has.
     pub(crate) id: &'a str,
     /// The volume's name, under which backups have it even if its id has changed.
-    pub(crate) name: &'a str,
+    pub(crate) name: &'a StorageName,
     pub(crate) backups: Vec<&'a VolumeBackup>,
 }
 
@@ -161,7 +161,7 @@ pub(crate) fn choose_default_backup<'a>(
 }
 
 /// Returns the data that a volume has, or for which its services wait.
-pub(crate) fn find_current_data(state: &State, name: &str) -> Option<Lineage> {
+pub(crate) fn find_current_data(state: &State, name: &StorageName) -> Option<Lineage> {
     if state.is_awaited_volume(name) {
         return state.backup_status(name)?.lineage.clone();
     }

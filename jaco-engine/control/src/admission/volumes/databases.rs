@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use jaco_manifest::Diagnostic;
 use jaco_model::model::{
-    Borrowed, ContainerSpec, DeploymentDefinition, Hazard, Mode, ServiceName, UpdateOrder,
-    image_repository, path_below,
+    Borrowed, ContainerSpec, DeploymentDefinition, Hazard, Mode, ServiceName, StorageName,
+    UpdateOrder, image_repository, path_below,
 };
 use jaco_state::state::{State, host_path_name};
 
@@ -221,11 +221,11 @@ impl<'a> Writers<'a> {
 }
 
 /// Returns the name of the row of an access's data, or the path if it has no row.
-fn name_storage(access: &DataAccess<'_>) -> String {
+fn name_storage(access: &DataAccess<'_>) -> StorageName {
     match (access.volume(), &access.root) {
-        (Some(name), _) => name.to_owned(),
+        (Some(name), _) => name.into(),
         (None, DataRoot::Host(Some(node))) => host_path_name(node, &access.path),
-        (None, _) => access.path.clone(),
+        (None, _) => access.path.as_str().into(),
     }
 }
 

@@ -9,8 +9,8 @@ use jaco_manifest::{
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
-        Digest, FILE_VOLUME_PREFIX, Mount, NodeName, ServiceName, file_volume_name, path_below,
-        units, unnamed_file_path,
+        Digest, FILE_VOLUME_PREFIX, Mount, NodeName, ServiceName, StorageName, file_volume_name,
+        path_below, units, unnamed_file_path,
     },
 };
 use jaco_state::state::VolumeRecord;
@@ -49,7 +49,7 @@ pub(crate) fn list_archive(archive: &[u8]) -> Option<Listing> {
 
 impl<'a> StorageChoice<'a> {
     /// Returns whether a volume is known to contain nothing but what clients have sent.
-    pub(super) fn is_unwritten(&self, name: &str) -> bool {
+    pub(super) fn is_unwritten(&self, name: &StorageName) -> bool {
         let records: Vec<_> =
             self.state.volume_records_named(name).filter(|record| !record.spare).collect();
         if records.is_empty() {
@@ -64,7 +64,7 @@ impl<'a> StorageChoice<'a> {
     }
 
     /// Returns the content that the active revision has for a volume.
-    fn content_in_force(&self, name: &str) -> Option<Digest> {
+    fn content_in_force(&self, name: &StorageName) -> Option<Digest> {
         let mut services = self.in_force?.services.values();
         services.find_map(|(schedule, _)| schedule.initial_contents.get(name).copied())
     }
@@ -93,7 +93,7 @@ impl<'a> StorageChoice<'a> {
         };
 
         // The volume keeps what the active revision has, unless new files may replace that.
-        let mut bound = BoundVolume::new(name.clone());
+        let mut bound = BoundVolume::new(name.to_string());
         bound.driver_opts = Some(options.clone());
         bound.content = self.content_in_force(name);
         let mut services =
@@ -170,12 +170,12 @@ impl<'a> StorageChoice<'a> {
         (!names.is_empty()).then(|| format!("the changes to {names}"))
     }
 
-    fn is_provisional(&self, name: &str) -> bool {
+    fn is_provisional(&self, name: &StorageName) -> bool {
         self.state.used_volume(name).is_some_and(|record| record.is_provisional)
     }
 
     /// Explains why a volume keeps its files.
-    fn why_kept(&self, name: &str) -> String {
+    fn why_kept(&self, name: &StorageName) -> String {
         if let Some(volume) = self.state.volume(name)
             && self.inventory(volume.node).is_none()
         {
@@ -204,7 +204,7 @@ impl<'a> StorageChoice<'a> {
         &self,
         service: &ServiceName,
         target: &str,
-    ) -> Option<(&'a str, &'a str)> {
+    ) -> Option<(&'a StorageName, &'a str)> {
         let (schedule, _) = self.in_force?.services.get(service)?;
         let (_, name) = schedule.file_volumes().find(|(other, _)| *other == target)?;
         schedule.relative_paths().find(|(volume, _)| *volume == name)
@@ -212,7 +212,7 @@ impl<'a> StorageChoice<'a> {
 
     /// Returns the name of the volume that holds a sent file once a container may write to it. A
     /// file keeps the volume that it got before a client named its path.
-    fn file_volume(&self, mount: &PathMount) -> String {
+    fn file_volume(&self, mount: &PathMount) -> StorageName {
         let unnamed = unnamed_file_path(&mount.service, &mount.target);
         let own = self.file_in_force(&mount.service, &mount.target);
         if let Some((name, _)) = own.filter(|(_, path)| *path == mount.path || *path == unnamed) {
@@ -221,7 +221,7 @@ impl<'a> StorageChoice<'a> {
 
         let previous = self.mount_in_force(&mount.service, &mount.target);
         let was_writable = previous.is_some_and(|old| old.as_content().is_some() && !old.read_only);
-        let first = file_volume_name(self.deployment, &unnamed);
+        let first = StorageName::from(file_volume_name(self.deployment, &unnamed));
         if own.is_none() && (was_writable || self.exists(&first)) {
             return first;
         }
@@ -231,7 +231,7 @@ impl<'a> StorageChoice<'a> {
                 return record.volume.name.clone();
             }
         }
-        file_volume_name(self.deployment, &mount.path)
+        file_volume_name(self.deployment, &mount.path).into()
     }
 
     /// Returns whether a container has written to a sent file.
@@ -276,13 +276,13 @@ impl<'a> StorageChoice<'a> {
         Ok(BoundMount {
             target: target.clone(),
             source: BoundSource::Copy { content, is_data },
-            volume: needs_volume.then(|| (name, path.clone())),
+            volume: needs_volume.then(|| (name.into(), path.clone())),
         })
     }
 
     /// Returns the content that the active revision has for the volume of a file, or else for the
     /// target of a mount.
-    fn find_previous_content(&self, name: &str, mount: &PathMount) -> Option<Digest> {
+    fn find_previous_content(&self, name: &StorageName, mount: &PathMount) -> Option<Digest> {
         for (service, (schedule, _)) in &self.in_force?.services {
             for (target, volume) in schedule.file_volumes() {
                 if volume == name
@@ -310,12 +310,12 @@ impl<'a> StorageChoice<'a> {
     }
 
     /// Records the volume of a file on each node that has a written one without a row.
-    fn record_written_file(&mut self, name: &str) {
+    fn record_written_file(&mut self, name: &StorageName) {
         for (node, found) in self.find(name) {
             let is_claimed = self
                 .records
                 .iter()
-                .any(|record| record.volume.name == name && record.volume.node == node);
+                .any(|record| record.volume.name == *name && record.volume.node == node);
             if !found.is_unwritten && !is_claimed && self.state.volume_record(name, node).is_none()
             {
                 let record = VolumeRecord::new(name, node, self.deployment, false);

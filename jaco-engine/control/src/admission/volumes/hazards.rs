@@ -186,7 +186,7 @@ impl StorageChoice<'_> {
     /// Returns the name that people know for the data of an access.
     fn describe_access(&self, document: &DeploymentDefinition, access: &DataAccess<'_>) -> String {
         match (access.volume(), &access.root) {
-            (Some(name), _) => self.describe_volume(document, name),
+            (Some(name), _) => self.describe_volume(document, &name.into()),
             (None, DataRoot::Host(Some(node))) => {
                 self.describe_volume(document, &host_path_name(node, &access.path))
             }
@@ -268,7 +268,7 @@ impl StorageChoice<'_> {
             DataRoot::Host(Some(pinned)) => pinned == node,
             DataRoot::Network => true,
             _ => {
-                let chosen = access.volume().and_then(|name| self.find_node(name));
+                let chosen = access.volume().and_then(|name| self.find_node(&name.into()));
                 chosen.is_none_or(|chosen| chosen == *node)
             }
         }

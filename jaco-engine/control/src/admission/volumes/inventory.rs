@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_model::model::{DeploymentName, NodeId};
+use jaco_model::model::{DeploymentName, NodeId, StorageName};
 use serde::{Deserialize, Serialize};
 
 /// The facts about volumes that a node is asked for, in addition to the list of its volumes.
@@ -23,7 +23,7 @@ pub struct VolumeQuery {
 #[non_exhaustive]
 pub struct NodeInventory {
     /// The volumes of its engine, and the recorded host paths that exist, by name.
-    pub volumes: BTreeMap<String, FoundVolume>,
+    pub volumes: BTreeMap<StorageName, FoundVolume>,
     /// The running containers that the cluster does not manage.
     pub foreign_containers: Vec<ForeignContainer>,
     /// True if its engine can mount a path inside a volume.
@@ -86,7 +86,7 @@ pub(crate) type Inventories = BTreeMap<NodeId, NodeInventory>;
 
 impl NodeInventory {
     /// Returns whether the node has the data that is recorded under this name.
-    pub fn has_recorded(&self, name: &str) -> bool {
+    pub fn has_recorded(&self, name: &StorageName) -> bool {
         self.volumes.get(name).is_some_and(|found| !found.is_other_data)
     }
 }

@@ -7,7 +7,7 @@ use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         CopyRole, DeploymentDefinition, FILE_VOLUME_PREFIX, MountSource, NodeId, NodeName,
-        ServiceDefinition, ServiceName, network_address,
+        ServiceDefinition, ServiceName, StorageName, network_address,
     },
 };
 use jaco_state::{
@@ -19,7 +19,7 @@ use super::{FoundVolume, StorageChoice, VolumeCreator, list_names};
 
 /// A volume of the manifest.
 struct WantedVolume<'d> {
-    name: &'d str,
+    name: &'d StorageName,
     id: String,
     is_external: bool,
     /// True if it only describes where its data is.
@@ -56,7 +56,7 @@ impl StorageChoice<'_> {
     fn locate_named_volumes(&mut self, document: &DeploymentDefinition) -> Result<(), ApiError> {
         let schedules = document.services.values().map(|(schedule, _)| schedule);
         let mains: Vec<_> = schedules.filter(|schedule| schedule.beside.is_none()).collect();
-        let names: BTreeSet<&String> = mains.iter().flat_map(|main| &main.volumes).collect();
+        let names: BTreeSet<&StorageName> = mains.iter().flat_map(|main| &main.volumes).collect();
 
         for name in names {
             let spec = document.volumes.values().find(|spec| spec.engine_name == *name);
@@ -99,7 +99,11 @@ impl StorageChoice<'_> {
     }
 
     /// Returns the id that a volume of a manifest has or will have.
-    pub(super) fn describe_volume(&self, document: &DeploymentDefinition, name: &str) -> String {
+    pub(super) fn describe_volume(
+        &self,
+        document: &DeploymentDefinition,
+        name: &StorageName,
+    ) -> String {
         if self.state.volume(name).is_none() {
             let deployment = &document.deployment;
             let mut paths =
@@ -108,7 +112,7 @@ impl StorageChoice<'_> {
                 return format!("{deployment}/{path}");
             }
             if let Some((key, _)) =
-                document.volumes.iter().find(|(_, spec)| spec.engine_name == name)
+                document.volumes.iter().find(|(_, spec)| spec.engine_name == *name)
             {
                 return format!("{deployment}/{key}");
             }
@@ -270,7 +274,7 @@ impl StorageChoice<'_> {
         let is_planned = self
             .state
             .services_in_force()
-            .any(|(.., service)| service.schedule.volumes.iter().any(|v| v == name));
+            .any(|(.., service)| service.schedule.volumes.iter().any(|v| v == *name));
         if is_planned || revision.is_some_and(|revision| key_in_revision(revision, name).is_some())
         {
             return Ok(());
@@ -309,7 +313,7 @@ impl StorageChoice<'_> {
             let node = record.volume.node;
             let there = self.state.node_name(record.volume.node);
             let is_present = self.inventory(node).map(|inventory| inventory.has_recorded(name));
-            let is_selected = self.records.iter().any(|new| new.volume.name == *name);
+            let is_selected = self.records.iter().any(|new| new.volume.name == **name);
 
             if !record.spare && is_present == Some(false) {
                 let hint = format!(
@@ -344,10 +348,10 @@ impl StorageChoice<'_> {
         for (service, (schedule, _)) in placed {
             let names =
                 || schedule.local_volumes().filter(|name| !name.starts_with(FILE_VOLUME_PREFIX));
-            let by_node: BTreeMap<NodeName, &String> =
+            let by_node: BTreeMap<NodeName, &StorageName> =
                 names().filter_map(|name| Some((self.find_node(name)?, name))).collect();
 
-            let is_on = |node: &NodeName, name: &str| {
+            let is_on = |node: &NodeName, name: &StorageName| {
                 let mut records =
                     self.state.volume_records_named(name).filter(|record| !record.spare);
                 self.find_node(name).is_none_or(|found| found == *node)
@@ -402,7 +406,7 @@ impl StorageChoice<'_> {
                 .filter(|name| before.is_none_or(|before| !before.contains(name)));
             let elsewhere = added
                 .find_map(|name| Some((name, self.find_node(name).filter(|node| *node != here)?)));
-            let is_split = |(name, _): &(&String, NodeName)| {
+            let is_split = |(name, _): &(&StorageName, NodeName)| {
                 is_kept && !schedule.is_global() && !self.state.has_volume_on(name, row.node)
             };
             if let Some((name, there)) = elsewhere.filter(is_split) {
@@ -424,8 +428,8 @@ impl StorageChoice<'_> {
     }
 
     /// Returns the node that a volume is on after this apply.
-    pub(super) fn find_node(&self, name: &str) -> Option<NodeName> {
-        let new = self.records.iter().find(|record| record.volume.name == name && !record.spare);
+    pub(super) fn find_node(&self, name: &StorageName) -> Option<NodeName> {
+        let new = self.records.iter().find(|record| record.volume.name == *name && !record.spare);
         if let Some(volume) = new.map(|record| &record.volume).or_else(|| self.state.volume(name)) {
             return Some(self.state.node_name(volume.node));
         }

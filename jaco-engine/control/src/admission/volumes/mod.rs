@@ -37,7 +37,8 @@ use jaco_manifest::{Diagnostic, StorageBindings, StorageRequest};
 use jaco_model::{
     error::ApiError,
     model::{
-        DeploymentDefinition, DeploymentName, Digest, Hazard, Mount, NodeId, ServiceName, VolumeId,
+        DeploymentDefinition, DeploymentName, Digest, Hazard, Mount, NodeId, ServiceName,
+        StorageName, VolumeId,
     },
 };
 use jaco_state::{
@@ -78,7 +79,7 @@ pub(super) struct StorageChoice<'a> {
     /// The rows of volumes that nodes have found.
     pub(super) records: Vec<VolumeRecord>,
     /// The `name` in the compose file for which a provisional volume stands, by its own name.
-    pub(super) aliases: BTreeMap<String, String>,
+    pub(super) aliases: BTreeMap<StorageName, StorageName>,
     /// Warnings and hazards.
     pub(super) warnings: Vec<Diagnostic>,
 }
@@ -147,7 +148,7 @@ impl<'a> StorageChoice<'a> {
     }
 
     /// Lists the nodes that have a volume which is not being removed.
-    fn find(&self, name: &str) -> Vec<(NodeId, &'a FoundVolume)> {
+    fn find(&self, name: &StorageName) -> Vec<(NodeId, &'a FoundVolume)> {
         let stays =
             |node: NodeId| self.state.volume_on(name, node).is_none_or(|volume| !volume.removing);
         let inventories = self.inventories().filter(|(node, _)| stays(*node));
@@ -157,7 +158,7 @@ impl<'a> StorageChoice<'a> {
     }
 
     /// Returns whether the state or a node has a volume.
-    fn exists(&self, name: &str) -> bool {
+    fn exists(&self, name: &StorageName) -> bool {
         self.state.volume_records_named(name).next().is_some() || !self.find(name).is_empty()
     }
 

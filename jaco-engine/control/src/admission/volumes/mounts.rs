@@ -235,5 +235,5 @@ fn bind_inside(store: &PathStore, path: &str, target: String) -> BoundMount {
         }
         StoreLocation::Host(node, root) => BoundSource::Host(node.clone(), join_path(root, rest)),
     };
-    BoundMount { target, source, volume: Some((store.name(), store.path.clone())) }
+    BoundMount { target, source, volume: Some((store.name().into(), store.path.clone())) }
 }

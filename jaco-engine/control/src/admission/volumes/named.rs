@@ -6,8 +6,8 @@ use jaco_manifest::{BoundVolume, DeclaredVolume, StorageRequest, deployment_name
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
-        COPIES_VOLUME_PREFIX, Digest, FILE_VOLUME_PREFIX, Hazard, PATH_VOLUME_PREFIX, VolumeName,
-        VolumeSpec, binds_host_directory, is_in_memory, network_address,
+        COPIES_VOLUME_PREFIX, Digest, FILE_VOLUME_PREFIX, Hazard, PATH_VOLUME_PREFIX, StorageName,
+        VolumeName, VolumeSpec, binds_host_directory, is_in_memory, network_address,
     },
 };
 
@@ -89,14 +89,14 @@ impl<'a> StorageChoice<'a> {
             let name = self.follow_driver(key, name, VolumeDriver::from_spec(&declared.spec));
             self.warn_about_other_project(key, &name);
             self.warn_about_removed_name(key, declared, &name);
-            self.bindings.volumes.insert(key.clone(), BoundVolume::new(name));
+            self.bindings.volumes.insert(key.clone(), BoundVolume::new(name.into()));
         }
         Ok(())
     }
 
     /// Returns the volume that has the id of a declaration, but not its `name`, because it was
     /// filled before any manifest said what that is.
-    fn bind_by_id(&mut self, key: &VolumeName, declared: &DeclaredVolume) -> Option<String> {
+    fn bind_by_id(&mut self, key: &VolumeName, declared: &DeclaredVolume) -> Option<StorageName> {
         if !declared.has_name {
             return None;
         }
@@ -128,19 +128,19 @@ impl<'a> StorageChoice<'a> {
         &self,
         key: &VolumeName,
         declared: &DeclaredVolume,
-    ) -> Option<String> {
+    ) -> Option<StorageName> {
         let default = &declared.spec.engine_name;
         let previous = self
             .in_force
             .and_then(|document| document.volumes.get(key))
             .filter(|spec| !spec.external);
         if declared.has_name {
-            let is_same = |spec: &&VolumeSpec| original_name(spec) == default;
+            let is_same = |spec: &&VolumeSpec| original_name(spec) == default.as_str();
             let previous = previous.filter(is_same).map(|spec| spec.engine_name.clone());
             return previous.or_else(|| self.exists(default).then(|| default.clone()));
         }
         // Without `name`, a volume that belongs to another deployment is never meant.
-        let is_free = |name: &String| {
+        let is_free = |name: &StorageName| {
             self.state.volume(name).is_none_or(|volume| volume.deployment == *self.deployment)
         };
         let previous =
@@ -162,11 +162,11 @@ impl<'a> StorageChoice<'a> {
     }
 
     /// Returns the volume that Docker Compose has created for a key. `project` has the form of a deployment's name.
-    fn find_compose_volume(&self, key: &VolumeName, project: &str) -> Option<&'a String> {
+    fn find_compose_volume(&self, key: &VolumeName, project: &str) -> Option<&'a StorageName> {
         let mut volumes = self.inventories().flat_map(|(_, inventory)| &inventory.volumes);
         let found = volumes.find(|(name, volume)| match &volume.creator {
             VolumeCreator::Compose { project: own } => {
-                **name == format!("{own}_{key}") && deployment_name(own) == project
+                name.as_str() == format!("{own}_{key}") && deployment_name(own) == project
             }
             _ => false,
         });
@@ -179,11 +179,11 @@ impl<'a> StorageChoice<'a> {
         &mut self,
         key: &VolumeName,
         declared: &DeclaredVolume,
-        chosen: &str,
+        chosen: &StorageName,
     ) {
         let composed = self.find_compose_volume(key, self.deployment.as_str());
         let is_implied = |name: &str| {
-            name == declared.spec.engine_name || composed.is_some_and(|composed| composed == name)
+            declared.spec.engine_name == name || composed.is_some_and(|composed| composed == name)
         };
         let active = self.in_force.and_then(|document| document.volumes.get(key));
         if declared.has_name
@@ -207,7 +207,7 @@ impl<'a> StorageChoice<'a> {
     }
 
     /// Warns if a volume starts empty although Docker Compose has data for the same file under another project name.
-    fn warn_about_other_project(&mut self, key: &VolumeName, chosen: &str) {
+    fn warn_about_other_project(&mut self, key: &VolumeName, chosen: &StorageName) {
         let project = &self.facts.compose_project;
         let unused =
             self.find_compose_volume(key, project).filter(|name| self.state.volume(name).is_none());
@@ -233,9 +233,9 @@ impl<'a> StorageChoice<'a> {
     fn follow_driver(
         &mut self,
         key: &VolumeName,
-        name: String,
+        name: StorageName,
         wanted: VolumeDriver<'_>,
-    ) -> String {
+    ) -> StorageName {
         let id = format!("{}/{key}", self.deployment);
         let previous = self
             .in_force
@@ -266,7 +266,7 @@ impl<'a> StorageChoice<'a> {
             (None, Some(found)) => found,
             _ => return name,
         };
-        let original = previous.map_or(name.as_str(), original_name);
+        let original = StorageName::from(previous.map_or(name.as_str(), original_name));
         let stored = self
             .state
             .stored_revisions(self.deployment)
@@ -276,14 +276,14 @@ impl<'a> StorageChoice<'a> {
             open_values(self.keyring, spec.driver_opts.values_mut()).is_ok()
                 && VolumeDriver::from_spec(&spec) == wanted
         };
-        let had_driver = match self.find(original).first() {
+        let had_driver = match self.find(&original).first() {
             Some((_, found)) => VolumeDriver::from_found(found) == wanted,
             None => specs.any(has_driver),
         };
         let next = if had_driver && original != name {
-            original.to_owned()
+            original
         } else {
-            format!("{original}{}", wanted.suffix())
+            format!("{original}{}", wanted.suffix()).into()
         };
         if self.exists(&name) && present.leaves_data(wanted) {
             let successor = if self.exists(&next) { "another" } else { "a new" };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use jaco_model::model::{
-    BackupRetention, CopyPolicy, DeploymentDefinition, Hazard, VolumeRef, is_in_memory,
+    BackupRetention, CopyPolicy, DeploymentDefinition, Hazard, StorageName, VolumeRef, is_in_memory,
 };
 
 use super::StorageChoice;
@@ -24,7 +24,7 @@ impl StorageChoice<'_> {
     /// Reports the protection that a manifest takes away, or that it asks for in vain.
     pub(super) fn check_protection(&mut self, document: &DeploymentDefinition) {
         let schedules = || document.services.values().map(|(schedule, _)| schedule);
-        let mounted: BTreeSet<&String> =
+        let mounted: BTreeSet<&StorageName> =
             schedules().flat_map(|schedule| &schedule.volumes).collect();
         let active = self.state.active_revision(self.deployment);
         let overruled = active.map(|active| self.state.list_overruled(self.deployment, active));
@@ -45,7 +45,7 @@ impl StorageChoice<'_> {
                 self.check_schedules(&volume, &old, &new);
 
                 // The differences of an apply compare revisions, and do not show this one.
-                if old != new && overruled.as_ref().is_some_and(|all| all.contains(name.as_str())) {
+                if old != new && overruled.as_ref().is_some_and(|all| all.contains(name)) {
                     let message = format!("{} gets the settings of this jaco.yaml", volume.id);
                     self.warn(message, "it kept its newer settings through a rollback");
                 }
@@ -99,7 +99,12 @@ impl StorageChoice<'_> {
         }
     }
 
-    fn check_scheduled(&mut self, document: &DeploymentDefinition, name: &str, new: &CopyPolicy) {
+    fn check_scheduled(
+        &mut self,
+        document: &DeploymentDefinition,
+        name: &StorageName,
+        new: &CopyPolicy,
+    ) {
         let lacks_schedule =
             new.backup.as_ref().is_some_and(|backup| !backup.is_off && backup.schedule.is_none());
         if lacks_schedule && self.state.backup_settings().volume_schedule.is_none() {
@@ -109,9 +114,14 @@ impl StorageChoice<'_> {
         }
     }
 
-    fn check_copyable(&mut self, document: &DeploymentDefinition, name: &str, new: &CopyPolicy) {
+    fn check_copyable(
+        &mut self,
+        document: &DeploymentDefinition,
+        name: &StorageName,
+        new: &CopyPolicy,
+    ) {
         let has_files = new.backup.as_ref().is_some_and(|backup| !backup.is_off && !backup.is_dump);
-        let spec = document.volumes.values().find(|spec| spec.engine_name == name);
+        let spec = document.volumes.values().find(|spec| spec.engine_name == *name);
         let Some(options) = spec.map(|spec| &spec.driver_opts) else { return };
         if !has_files && new.interval.is_none() {
             return;

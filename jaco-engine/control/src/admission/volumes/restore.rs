@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use jaco_model::{
     error::{ApiError, ErrorCode, ErrorSubcode},
-    model::{CopyConsistency, Node, NodeId, NodeName, VolumeBackup, VolumeRef},
+    model::{CopyConsistency, Node, NodeId, NodeName, StorageName, VolumeBackup, VolumeRef},
 };
 use jaco_state::{
     scheduler::transfers::{rank_targets, refuse_target},
@@ -190,7 +190,7 @@ impl<'a> TransferPlanner<'a> {
         groups
     }
 
-    fn find_record(&self, name: &str) -> Option<&'a VolumeRecord> {
+    fn find_record(&self, name: &StorageName) -> Option<&'a VolumeRecord> {
         self.state.used_volume(name)
     }
 

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use jaco_manifest::{PathMount, PathProposal, StorageRequest};
 use jaco_model::model::{
     DeploymentDefinition, DeploymentName, DeploymentPhase, FILE_VOLUME_PREFIX, MountSource,
-    NodeName, VolumeName, VolumeSpec, directory_of_key, key_of_directory, match_path_suffix,
-    path_below, unnamed_file_path,
+    NodeName, StorageName, VolumeName, VolumeSpec, directory_of_key, key_of_directory,
+    match_path_suffix, path_below, unnamed_file_path,
 };
 use jaco_state::state::{host_path_name, is_host_path};
 
@@ -30,14 +30,14 @@ pub(super) struct PathStore {
 pub(super) enum StoreLocation {
     /// A volume of the engine, with its key in the manifest and the options that it was created
     /// with.
-    Volume { key: VolumeName, name: String, options: BTreeMap<String, String> },
+    Volume { key: VolumeName, name: StorageName, options: BTreeMap<String, String> },
     /// A path of a node.
     Host(NodeName, String),
 }
 
 impl PathStore {
     /// Returns the name of its row.
-    pub(super) fn name(&self) -> String {
+    pub(super) fn name(&self) -> StorageName {
         match &self.location {
             StoreLocation::Volume { name, .. } => name.clone(),
             StoreLocation::Host(node, path) => host_path_name(node, path),
@@ -48,7 +48,7 @@ impl PathStore {
     pub(super) fn contains(&self, source: &MountSource) -> bool {
         match (&self.location, source) {
             (StoreLocation::Volume { name, .. }, MountSource::Volume { name: other, .. }) => {
-                name == other
+                name == other.as_str()
             }
             (StoreLocation::Host(_, root), MountSource::Bind { path, .. }) => {
                 path_below(path, root).is_some()
@@ -216,7 +216,7 @@ impl StorageChoice<'_> {
         stores
     }
 
-    fn has_confirmed_record(&self, name: &str) -> bool {
+    fn has_confirmed_record(&self, name: &StorageName) -> bool {
         self.state.volume_records_named(name).any(|record| record.confirmed)
     }
 
@@ -226,7 +226,7 @@ impl StorageChoice<'_> {
     }
 
     /// Returns the location of a recorded volume, or `None` if its node has left the cluster.
-    fn locate_store(&self, name: String, path: &str) -> Option<StoreLocation> {
+    fn locate_store(&self, name: StorageName, path: &str) -> Option<StoreLocation> {
         if let Some((node, directory)) = name.split_once(':') {
             let node = node.parse().ok()?;
             let exists =
@@ -269,7 +269,7 @@ impl StorageChoice<'_> {
         let is_other_path = self.in_force.is_some_and(|document| {
             let mut described =
                 document.services.values().flat_map(|(schedule, _)| schedule.relative_paths());
-            described.any(|(volume, _)| volume == name)
+            described.any(|(volume, _)| *volume == name)
         });
         if is_other_path {
             return None;
@@ -343,7 +343,7 @@ fn list_absolute_paths<'d>(
 /// A volume that may be the store of a path.
 struct StoreCandidate {
     /// The name of its row.
-    name: String,
+    name: StorageName,
     path: String,
 }
 

@@ -43,7 +43,7 @@ pub(crate) fn purge_volume(
 ) -> Result<Vec<PurgeVolumes>, ApiError> {
     let purge = |volume: &VolumeRef| PurgeVolumes {
         deployment: volume.deployment.clone(),
-        volume: Some(volume.name.clone()),
+        volume: Some(volume.name.to_string()),
         node: node.map(|node| node.name.clone()),
     };
 

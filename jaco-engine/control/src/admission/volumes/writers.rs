@@ -1,7 +1,7 @@
 //! Warns about changes of services that write data.
 
 use jaco_manifest::Diagnostic;
-use jaco_model::model::{DeploymentName, ServiceDefinition, ServiceName};
+use jaco_model::model::{DeploymentName, ServiceDefinition, ServiceName, StorageName};
 use jaco_state::{
     command::Command,
     state::{State, StoredService},
@@ -60,11 +60,11 @@ fn warn_about_downgrades(state: &State, deployment: &DeploymentName, to: u64) ->
     };
     let warn = |(service, now): (&ServiceName, &StoredService)| {
         let old = restored.services.get(service).filter(|old| old.container != now.container)?;
-        let anonymous = state.replica_volumes_of(deployment, service).map(|row| row.name.as_str());
+        let anonymous = state.replica_volumes_of(deployment, service).map(|row| &row.name);
         let written = now.schedule.written_data();
         let left = written.iter().copied().filter(|data| {
-            now.schedule.volumes.iter().any(|v| v == data)
-                && old.schedule.volumes.iter().all(|v| v != data)
+            now.schedule.volumes.iter().any(|v| v == *data)
+                && old.schedule.volumes.iter().all(|v| v != *data)
         });
         let (message, hint) = match describe_volumes(state, left) {
             Some(left) => (
@@ -128,7 +128,10 @@ fn warn_about_lasting_rules(
 }
 
 /// Joins the ids of volumes. Returns `None` if there are none.
-fn describe_volumes<'a>(state: &State, names: impl Iterator<Item = &'a str>) -> Option<String> {
+fn describe_volumes<'a>(
+    state: &State,
+    names: impl Iterator<Item = &'a StorageName>,
+) -> Option<String> {
     let ids: Vec<String> = names.map(|name| state.describe_volume(name)).collect();
     (!ids.is_empty()).then(|| ids.join(" and "))
 }

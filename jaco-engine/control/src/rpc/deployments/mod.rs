@@ -13,7 +13,7 @@ use std::sync::Arc;
 use apply::AllowedHazards;
 use jaco_manifest::Diagnostic;
 use jaco_model::{
-    convert::parse,
+    convert::{convert_all, parse},
     error::{ApiError, ErrorCode},
     model::{DeploymentName, Principal},
     pb::{self, deploy_server},
@@ -76,7 +76,9 @@ impl deploy_server::Deploy for DeployService {
         let message = request.into_inner();
         let command = admission::delete(&state, &who, name(&message.deployment)?, message.volumes)?;
         match membership.submit(&who, &message.request_id, command).await? {
-            Outcome::Deleted { volumes } => Ok(Response::new(pb::DeleteResponse { volumes })),
+            Outcome::Deleted { volumes } => {
+                Ok(Response::new(pb::DeleteResponse { volumes: convert_all(volumes) }))
+            }
             other => Err(unexpected(&other).into()),
         }
     }

@@ -9,7 +9,7 @@ use jaco_model::{
     convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
-        BackupChange, BackupTarget, DeploymentName, Node, Principal, VolumeBackup,
+        BackupChange, BackupTarget, DeploymentName, Node, Principal, StorageName, VolumeBackup,
         VolumeBackupList, VolumeId,
     },
     pb,
@@ -59,7 +59,7 @@ async fn test_on_node(api: &Api, state: &State, node: &Node) -> Result<Vec<Strin
 pub(super) struct BackupSubject {
     pub(super) owner: DeploymentName,
     /// The name that the volume has in backups, even if its id has changed.
-    pub(super) name: String,
+    pub(super) name: StorageName,
 }
 
 pub(super) fn identify(state: &State, id: &str) -> Result<BackupSubject, ApiError> {
@@ -75,7 +75,7 @@ pub(super) fn identify(state: &State, id: &str) -> Result<BackupSubject, ApiErro
     if let Some((deployment, _)) = id.split_once('/')
         && let Ok(owner) = deployment.parse()
     {
-        return Ok(BackupSubject { owner, name: id.to_owned() });
+        return Ok(BackupSubject { owner, name: id.into() });
     }
 
     Err(ApiError::new(ErrorCode::VolumeNotFound, format!("there is no volume {id}"))

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jaco_model::{
     error::{ApiError, ErrorSubcode},
     model::{
-        BackupTarget, DeploymentName, NodeName, Principal, Timestamp, VolumeBackup,
+        BackupTarget, DeploymentName, NodeName, Principal, StorageName, Timestamp, VolumeBackup,
         VolumeBackupList,
     },
 };
@@ -47,7 +47,7 @@ impl BackupQuery<'_> {
 pub(super) struct ChosenBackup {
     pub(super) backup: VolumeBackup,
     /// The name of the requested volume in the backup.
-    pub(super) volume_name: String,
+    pub(super) volume_name: StorageName,
     /// A doubt whether it is the backup that the caller means.
     pub(super) warning: Option<String>,
 }
@@ -101,7 +101,7 @@ fn choose_among(
     state: &State,
     who: &Principal,
     query: &BackupQuery<'_>,
-    name: String,
+    name: StorageName,
     VolumeBackupList { backups, problems, .. }: VolumeBackupList,
 ) -> Result<ChosenBackup, ApiError> {
     let id = query.volume;

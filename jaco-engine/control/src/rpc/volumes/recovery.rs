@@ -1,7 +1,7 @@
 //! `jaco.v1.VolumeRecovery`.
 
 use jaco_model::{
-    convert::parse,
+    convert::{convert_all, parse},
     error::{ApiError, ErrorCode},
     model::{DeletionCause, DeploymentName, Principal, VolumeBackup},
     pb::{self, volume_recovery_server::VolumeRecovery, volume_transfers_server::VolumeTransfers},
@@ -61,7 +61,7 @@ impl VolumeRecovery for TransferService {
         }
 
         submit_purge(&membership, &who, purge).await?;
-        Ok(Response::new(pb::DeleteResponse { volumes }))
+        Ok(Response::new(pb::DeleteResponse { volumes: convert_all(volumes) }))
     }
 
     async fn purge_volume(

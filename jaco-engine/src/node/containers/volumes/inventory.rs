@@ -8,7 +8,7 @@ use jaco_control::{
     contents::ContentStore,
     rpc::{Membership, VolumeData},
 };
-use jaco_model::model::{DeploymentName, FILE_VOLUME_PREFIX};
+use jaco_model::model::{DeploymentName, FILE_VOLUME_PREFIX, StorageName};
 use jaco_runtime::{
     container::{ContainerMounts, ContainerRuntime, EngineVolume, Labels, RuntimeError, label},
     reconcile::VolumeFiles,
@@ -55,11 +55,12 @@ impl NodeVolumes {
         let mut inventory = NodeInventory::default();
         inventory.mounts_subpaths = self.runtime.mounts_subpaths();
 
-        let is_recorded = |name: &str| state.volume_record(name, self.membership.id).is_some();
+        let is_recorded =
+            |name: &str| state.volume_record(&name.into(), self.membership.id).is_some();
         for volume in self.runtime.volumes().await? {
             if is_recorded(&volume.name) || !has_random_name(&volume.name) {
                 let found = self.describe(&state, &volume, query.deployment.as_ref()).await;
-                inventory.volumes.insert(volume.name, found);
+                inventory.volumes.insert(volume.name.into(), found);
             }
         }
 
@@ -69,7 +70,7 @@ impl NodeVolumes {
                 continue;
             }
             let location = self.locate(&volume.name);
-            if let Some(found) = inventory.volumes.remove(&location) {
+            if let Some(found) = inventory.volumes.remove(location.as_str()) {
                 inventory.volumes.insert(volume.name.clone(), found);
             } else if location.starts_with('/') && self.runtime.has_host_path(&location).await? {
                 inventory.volumes.insert(volume.name.clone(), FoundVolume::default());
@@ -105,7 +106,7 @@ impl NodeVolumes {
             ..FoundVolume::default()
         };
         let Some(deployment) = applied else { return found };
-        let name = &volume.name;
+        let name = &StorageName::from(volume.name.as_str());
 
         let record = state.volume_record(name, self.membership.id);
         if record.is_none_or(|record| record.spare)
@@ -183,7 +184,7 @@ impl NodeVolumes {
             let devices = container
                 .written
                 .iter()
-                .filter_map(|name| inventory.volumes.get(name)?.options.get("device"));
+                .filter_map(|name| inventory.volumes.get(name.as_str())?.options.get("device"));
             let written = container.written.iter().chain(devices).cloned().collect();
             ForeignContainer {
                 name: container.name,
@@ -197,7 +198,7 @@ impl NodeVolumes {
     /// Returns the host path or the engine name of a volume of this node.
     pub(super) fn locate(&self, name: &str) -> String {
         let state = self.membership.state.newest();
-        match state.volume_record(name, self.membership.id) {
+        match state.volume_record(&name.into(), self.membership.id) {
             Some(record) => record.location(),
             None => name.to_owned(),
         }

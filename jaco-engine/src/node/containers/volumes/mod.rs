@@ -10,7 +10,7 @@ use std::{
 };
 
 use jaco_control::rpc::Membership;
-use jaco_model::model::{Actor, Intent, PATH_VOLUME_PREFIX, ReplicaId};
+use jaco_model::model::{Actor, Intent, PATH_VOLUME_PREFIX, ReplicaId, StorageName};
 use jaco_raft::retry::Backoff;
 use jaco_runtime::reconcile::MountedVolumes;
 use jaco_state::{
@@ -52,21 +52,22 @@ fn changed_volumes(
     state: &State,
     membership: &Membership,
     mounted: &BTreeMap<ReplicaId, MountedVolumes>,
-) -> BTreeMap<ReplicaId, BTreeMap<String, String>> {
+) -> BTreeMap<ReplicaId, BTreeMap<String, StorageName>> {
     let mut changed = BTreeMap::new();
     for (id, volumes) in mounted {
         // The volumes of a scheduled run are removed with it.
         let replica = state.replica(id).filter(|r| r.node == membership.id && r.tick.is_none());
         let Some(replica) = replica.filter(|r| r.intent == Intent::Run) else { continue };
         let Some(service) = state.service_of_replica(replica) else { continue };
-        let named: BTreeSet<&String> = service.schedule.volumes.iter().collect();
-        let own = volumes
-            .iter()
-            .filter(|(_, name)| !named.contains(name) && !name.starts_with(PATH_VOLUME_PREFIX));
-        let own: BTreeMap<String, String> =
-            own.map(|(path, name)| (path.clone(), name.clone())).collect();
+        let named: BTreeSet<&str> =
+            service.schedule.volumes.iter().map(StorageName::as_str).collect();
+        let own = volumes.iter().filter(|(_, name)| {
+            !named.contains(name.as_str()) && !name.starts_with(PATH_VOLUME_PREFIX)
+        });
+        let own: BTreeMap<String, StorageName> =
+            own.map(|(path, name)| (path.clone(), name.as_str().into())).collect();
         let recorded = state.volumes_of_replica(id);
-        let recorded: BTreeMap<String, String> =
+        let recorded: BTreeMap<String, StorageName> =
             recorded.map(|row| (row.path.clone(), row.name.clone())).collect();
         if own != recorded {
             changed.insert(id.clone(), own);

@@ -9,7 +9,7 @@ use std::{
 
 use jaco_control::admission::{VolumeCreator, VolumeQuery, open_definition, pinned_host_paths};
 use jaco_model::model::{
-    Actor, AssignedVolumes, Assignment, DeploymentName, FILE_VOLUME_PREFIX, Report,
+    Actor, AssignedVolumes, Assignment, DeploymentName, FILE_VOLUME_PREFIX, Report, StorageName,
     unnamed_file_path,
 };
 use jaco_raft::retry::Backoff;
@@ -136,7 +136,7 @@ impl NodeVolumes {
 
     /// Returns false for a sent file that no container has written to, and for the volumes of a
     /// scheduled run.
-    async fn may_hold_data(&self, state: &State, name: &str) -> bool {
+    async fn may_hold_data(&self, state: &State, name: &StorageName) -> bool {
         let mut replicas =
             state.replicas_on(self.membership.id).filter(|replica| replica.tick.is_some());
         let is_of_run = replicas.any(|replica| name.starts_with(&format!("jaco.{}_", replica.id)));
@@ -151,7 +151,7 @@ impl NodeVolumes {
         self.files.is_written(name, None).await.unwrap_or(true)
     }
 
-    fn create_record(&self, name: &str, deployment: &DeploymentName) -> VolumeRecord {
+    fn create_record(&self, name: &StorageName, deployment: &DeploymentName) -> VolumeRecord {
         VolumeRecord {
             confirmed: true,
             ..VolumeRecord::new(name, self.membership.id, deployment, false)
@@ -165,7 +165,7 @@ impl NodeVolumes {
         &self,
         state: &State,
         assignment: Option<&Assignment>,
-        watched: &mut BTreeMap<String, VolumeRecord>,
+        watched: &mut BTreeMap<StorageName, VolumeRecord>,
     ) {
         let node = self.membership.id;
         let mounted = match assignment {
@@ -199,11 +199,12 @@ impl NodeVolumes {
         &self,
         state: &State,
         assignment: &Assignment,
-    ) -> BTreeMap<String, VolumeRecord> {
+    ) -> BTreeMap<StorageName, VolumeRecord> {
         let mut records = BTreeMap::new();
         for replica in assignment.replicas.values() {
             let Some(spec) = &replica.spec else { continue };
             for (target, name) in AssignedVolumes::read(spec).files {
+                let name = StorageName::from(name);
                 if state.volume_record(&name, self.membership.id).is_some() {
                     continue;
                 }
@@ -221,12 +222,12 @@ impl NodeVolumes {
     /// volumes with the cluster's label. Returns false if some are left.
     async fn remove_adopted(&self, state: &State) -> bool {
         let node = self.membership.id;
-        let names: BTreeSet<&String> = volumes_to_remove(state, node, true).collect();
+        let names: BTreeSet<&StorageName> = volumes_to_remove(state, node, true).collect();
         let mut removed_volumes = Vec::new();
         for name in &names {
             match self.runtime.remove_volume(&self.locate(name)).await {
                 Ok(()) | Err(RuntimeError::NotFound { .. }) => {
-                    removed_volumes.push((*name).clone())
+                    removed_volumes.push(name.to_string())
                 }
                 Err(error) => {
                     tracing::warn!(volume = %name, %error, "cannot remove a volume; trying again")

@@ -3,7 +3,7 @@
 use jaco_control::admission::open_definition;
 use jaco_model::model::{
     ContainerLabels, ContainerSpec, DeploymentName, Hook, Mode, Mount, MountSource,
-    ServiceDefinition, ServiceName, VolumeRef, volume_location,
+    ServiceDefinition, ServiceName, StorageName, VolumeRef, volume_location,
 };
 use jaco_state::state::is_host_path;
 
@@ -16,16 +16,16 @@ pub(super) struct WritingService {
     pub(super) schedule: ServiceDefinition,
     pub(super) container: ContainerSpec,
     /// The name of the volume in that revision.
-    pub(super) volume: String,
+    pub(super) volume: StorageName,
     pub(super) dump: Option<Hook>,
     pub(super) load: Option<Hook>,
 }
 
 impl WritingService {
     /// Returns the name of the recorded volume that a mount shows.
-    pub(super) fn identify(&self, mount: &Mount) -> Option<&String> {
+    pub(super) fn identify(&self, mount: &Mount) -> Option<&StorageName> {
         self.schedule.volumes.iter().find(|volume| match &mount.source {
-            MountSource::Volume { name, .. } => name == *volume,
+            MountSource::Volume { name, .. } => *volume == name.as_str(),
             MountSource::Bind { path, .. } => {
                 is_host_path(volume) && path == volume_location(volume)
             }
@@ -55,7 +55,7 @@ impl NodeTransfers {
         let mut writers = Vec::new();
         for (name, (schedule, container)) in definition.services {
             let is_server = schedule.mode == Mode::Service && schedule.cron.is_none();
-            if !is_server || !schedule.written_data().contains(&volume.as_str()) {
+            if !is_server || !schedule.written_data().contains(&volume) {
                 continue;
             }
 

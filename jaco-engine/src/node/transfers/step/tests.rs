@@ -245,7 +245,7 @@ fn an_installation_keeps_the_data_that_it_replaces() {
 #[test]
 fn a_move_sets_aside_a_sent_file_that_the_target_has() {
     let mut row = row_in(Move, Installing);
-    row.volumes[0].name = format!("{FILE_VOLUME_PREFIX}users");
+    row.volumes[0].name = format!("{FILE_VOLUME_PREFIX}users").into();
 
     let TransferStep::Install(plan) = decide(&row, Target) else { panic!("nothing is installed") };
     assert!(plan.volumes[0].keeps_previous);

@@ -205,7 +205,7 @@ fn guess_volume(state: &State, name: &str) -> VolumeRef {
     let named = parts.and_then(|(owner, key)| Some((DeploymentName::new(owner).ok()?, key)));
     let (deployment, key) = named
         .unwrap_or_else(|| (DeploymentName::new(UNKNOWN_OWNER).expect("it is a valid name"), name));
-    VolumeRef { id: VolumeId::new(&deployment, key), name: name.to_owned(), deployment }
+    VolumeRef { id: VolumeId::new(&deployment, key), name: name.into(), deployment }
 }
 
 fn list_directories(store: &Path) -> io::Result<Vec<PathBuf>> {

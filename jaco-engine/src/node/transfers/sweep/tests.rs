@@ -89,8 +89,7 @@ fn an_unknown_directory_is_reported_if_it_has_a_file_and_deleted_if_not() {
 
 #[test]
 fn a_found_copy_keeps_its_volumes_and_stays_diverged_but_loses_any_other_role() {
-    let volume =
-        VolumeRef { id: "blog/db".into(), name: VOLUME.to_owned(), deployment: name("blog") };
+    let volume = VolumeRef { id: "blog/db".into(), name: VOLUME.into(), deployment: name("blog") };
     for (described, reported) in
         [(CopyRole::Diverged, CopyRole::Diverged), (CopyRole::Trash, CopyRole::Previous)]
     {
@@ -138,7 +137,7 @@ fn run_database() -> Store {
     store.world.settle(&[]);
 
     let node = store.world.node_id("a");
-    let confirmed = [(VOLUME.to_owned(), false)].into();
+    let confirmed = [(VOLUME.into(), false)].into();
     let records = RecordVolumes { node, found: Vec::new(), confirmed, is_inventory: false };
     store.world.command(Command::RecordVolumes(records));
     store

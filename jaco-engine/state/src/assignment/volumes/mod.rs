@@ -5,8 +5,8 @@ pub(super) mod writers;
 use std::sync::Arc;
 
 use jaco_model::model::{
-    AssignedVolumes, ContainerSpec, Intent, Mount, MountSource, OperatorAction, Replica, VolumeRef,
-    file_volume_name, path_below, unnamed_file_path, volume_location,
+    AssignedVolumes, ContainerSpec, Intent, Mount, MountSource, OperatorAction, Replica,
+    StorageName, VolumeRef, file_volume_name, path_below, unnamed_file_path, volume_location,
 };
 
 use crate::state::{State, VolumeRecord, host_path_name, is_host_path};
@@ -54,11 +54,11 @@ pub(super) fn assign_volumes(
     if spec.mounts.is_empty() {
         return assigned.releases_data.then_some(assigned);
     }
-    let mut names: Vec<String> =
-        schedule.relative_paths().map(|(volume, _)| volume.to_owned()).collect();
+    let mut names: Vec<StorageName> =
+        schedule.relative_paths().map(|(volume, _)| volume.clone()).collect();
     assigned.files = schedule
         .file_volumes()
-        .map(|(target, volume)| (target.to_owned(), volume.to_owned()))
+        .map(|(target, volume)| (target.to_owned(), volume.to_string()))
         .collect();
     for mount in &spec.mounts {
         if mount.as_content().is_some() && !mount.read_only && !schedule.describes_storage() {
@@ -66,7 +66,7 @@ pub(super) fn assign_volumes(
                 &replica.id.deployment,
                 &unnamed_file_path(&replica.id.service, &mount.target),
             );
-            names.push(volume.clone());
+            names.push(volume.as_str().into());
             assigned.files.insert(mount.target.clone(), volume);
         }
         match &mount.source {
@@ -74,7 +74,7 @@ pub(super) fn assign_volumes(
             MountSource::Volume { name, driver_opts, .. }
                 if !driver_opts.contains_key("device") =>
             {
-                names.push(name.clone())
+                names.push(name.as_str().into())
             }
             MountSource::Bind { path, .. } => {
                 names.push(host_path_name(&state.node_name(replica.node), path))
@@ -101,10 +101,11 @@ pub(super) fn assign_volumes(
         .filter(|lineage| lineage.source.is_some());
     assigned.replaced = replaced.max_by_key(|lineage| lineage.began_at).cloned();
 
-    let is_directory =
-        |volume: &&str| !is_host_path(volume) && assigned.files.values().all(|file| file != volume);
+    let is_directory = |volume: &&StorageName| {
+        !is_host_path(volume) && assigned.files.values().all(|file| file != volume.as_str())
+    };
     let directories = schedule.relative_paths().map(|(volume, _)| volume).filter(is_directory);
-    assigned.directories = directories.map(str::to_owned).collect();
+    assigned.directories = directories.map(ToString::to_string).collect();
     if spec.mounts.iter().any(|mount| !mount.read_only) {
         assigned.predecessors = unsettled.list_predecessors(state, replica);
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use jaco_model::model::{
     DeploymentName, DeploymentPhase, Intent, NodeId, Replica, ReplicaId, ServiceDefinition,
-    ServiceName, shares_data,
+    ServiceName, StorageName, shares_data,
 };
 
 use crate::{
@@ -195,7 +195,7 @@ fn revision_of<'a>(state: &'a State, replica: &Replica) -> Option<&'a StoredRevi
     })
 }
 
-fn written_by<'a>(revision: &'a StoredRevision, service: &ServiceName) -> Vec<&'a str> {
+fn written_by<'a>(revision: &'a StoredRevision, service: &ServiceName) -> Vec<&'a StorageName> {
     revision.services.get(service).map(|s| s.schedule.written_data()).unwrap_or_default()
 }
 

@@ -6,7 +6,7 @@ use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
         AuditKind, Deployment, DeploymentName, DeploymentPhase, FILE_VOLUME_PREFIX, Replica,
-        RevisionOrigin, Volume,
+        RevisionOrigin, StorageName, Volume,
     },
     pb,
 };
@@ -185,11 +185,11 @@ fn usable_revisions<'a>(
 }
 
 /// Returns whether a deployment declares a volume as external. JACO never removes such a volume.
-fn is_external(state: &State, deployment: &DeploymentName, volume: &str) -> bool {
+fn is_external(state: &State, deployment: &DeploymentName, volume: &StorageName) -> bool {
     let deployment = state.deployment(deployment);
     let revisions = deployment.into_iter().flat_map(|row| usable_revisions(state, row));
     let mut specs = revisions.flat_map(|revision| revision.volumes.values());
-    specs.any(|spec| spec.external && spec.engine_name == volume)
+    specs.any(|spec| spec.external && spec.engine_name == *volume)
 }
 
 /// Continues a deletion whose replicas are gone: deletes the volumes, then the deployment. A volume that another

@@ -29,12 +29,12 @@ fn a_late_volume_is_deleted_too_if_it_holds_a_sent_file_or_belongs_to_a_preview(
     let mut rows = VolumeRows::new();
     let file = format!("{FILE_VOLUME_PREFIX}shop_settings");
     rows.put_volume("data", |_| {});
-    rows.put_volume("file", |record| Arc::make_mut(&mut record.volume).name = file);
+    rows.put_volume("file", |record| Arc::make_mut(&mut record.volume).name = file.into());
     let list_spared = |state: &State| -> Vec<String> {
         let spared = state.volumes().filter(|volume| has_come_later(state, volume));
-        spared.map(|volume| volume.name.clone()).collect()
+        spared.map(|volume| volume.name.to_string()).collect()
     };
-    assert_eq!(list_spared(&rows.state), [volume("data").name]);
+    assert_eq!(list_spared(&rows.state), [volume("data").name.as_str()]);
 
     let lease = PreviewLease { of: name("production"), expires_at: SOON };
     rows.change(|tx| tx.edit_mode(&name("shop"), |mode| mode.preview = Some(lease)));

@@ -164,7 +164,7 @@ fn commands() -> Vec<Command> {
         adopted: true,
         confirmed: true,
         spare: true,
-        lineage: Some(jaco_model::model::Lineage::inherited("a").fork(
+        lineage: Some(jaco_model::model::Lineage::inherited(&"a".into()).fork(
             "b",
             Default::default(),
             Some(name("ci")),
@@ -172,7 +172,7 @@ fn commands() -> Vec<Command> {
         is_marked: true,
         is_provisional: true,
         condition: crate::state::StorageCondition::Missing,
-        ..VolumeRecord::new("shop_data", NodeId(3), &deployment(), true)
+        ..VolumeRecord::new(&"shop_data".into(), NodeId(3), &deployment(), true)
     };
     let all = vec![
         Command::ApplyWithVolumes(Box::new(ApplyWithVolumes {
@@ -180,7 +180,7 @@ fn commands() -> Vec<Command> {
             preview: jaco_model::model::PreviewSpec::new(name("shop"), "pr-1", Span::secs(9)).ok(),
             apply: stack.clone(),
             volumes: vec![record.clone()],
-            aliases: [("shop_data".to_owned(), "pgdata".to_owned())].into(),
+            aliases: [("shop_data".into(), "pgdata".into())].into(),
             basis: Digest::of(b"basis"),
             inactive: Some(crate::testing::builders::inactive_services()),
             translated_with: Some(Digest::of(b"traefik")),
@@ -275,7 +275,7 @@ fn commands() -> Vec<Command> {
         Command::RecordVolumes(RecordVolumes {
             node: NodeId(3),
             found: vec![record.clone()],
-            confirmed: [("shop_cache".to_owned(), true)].into(),
+            confirmed: [("shop_cache".into(), true)].into(),
             is_inventory: true,
         }),
         Command::AdoptVolumes(AdoptVolumes { volumes: vec![record] }),
@@ -385,9 +385,8 @@ fn commands() -> Vec<Command> {
         Command::HurryIssuance(RetryIssuance { domain: name("shop.example.com") }),
         Command::NoteVolumes(NoteVolumes {
             node: NodeId(3),
-            replicas: [(name("shop.db.1"), [("/data".to_owned(), "jaco.x".to_owned())].into())]
-                .into(),
-            removal: Some(VolumeRemoval { volume: "shop_data".to_owned(), force: true }),
+            replicas: [(name("shop.db.1"), [("/data".to_owned(), "jaco.x".into())].into())].into(),
+            removal: Some(VolumeRemoval { volume: "shop_data".into(), force: true }),
         }),
         Command::Tick(StartScheduledRun {
             deployment: deployment(),

@@ -24,7 +24,7 @@ const VOLUME: &str = "jaco_shop_data";
 
 fn add_copy(world: &mut World, id: &str, role: CopyRole, node: &str, expiry: Option<Timestamp>) {
     let volume =
-        VolumeRef { id: "shop/data".into(), name: VOLUME.to_owned(), deployment: name("shop") };
+        VolumeRef { id: "shop/data".into(), name: VOLUME.into(), deployment: name("shop") };
     let mut copy = VolumeCopy::new(id, role, &name(node), &[volume]);
     copy.expires_at = expiry;
 
@@ -35,7 +35,7 @@ fn add_copy(world: &mut World, id: &str, role: CopyRole, node: &str, expiry: Opt
 /// Lets the node `a` report a volume of `shop`.
 fn find_volume(world: &mut World, volume: &str, change: impl FnOnce(&mut VolumeRecord)) {
     let node = world.node_id("a");
-    let mut record = VolumeRecord::new(volume, node, &name("shop"), volume == "external");
+    let mut record = VolumeRecord::new(&volume.into(), node, &name("shop"), volume == "external");
     change(&mut record);
 
     let records = RecordVolumes {
@@ -124,11 +124,12 @@ fn a_deleted_volume_goes_to_the_trash_after_its_replica_and_is_removed_after_tha
     assert!(trash_to_fill(world.state(), node).is_empty(), "the database still runs");
 
     world.settle(&[]);
-    let id = world.state().volume_record(VOLUME, node).unwrap().disposal.trash.clone().unwrap();
+    let id =
+        world.state().volume_record(&VOLUME.into(), node).unwrap().disposal.trash.clone().unwrap();
     assert_eq!(Vec::from_iter(trash_to_fill(world.state(), node)), [&id]);
     assert_eq!(count_removable(&world), 0);
 
-    world.command(Command::RecordTrash(RecordTrash { node, id, moved: vec![VOLUME.to_owned()] }));
+    world.command(Command::RecordTrash(RecordTrash { node, id, moved: vec![VOLUME.into()] }));
     assert!(trash_to_fill(world.state(), node).is_empty());
     assert_eq!(count_removable(&world), 1);
 }
@@ -141,7 +142,7 @@ fn a_volume_that_is_found_after_the_command_is_not_deleted_with_the_others() {
     world.settle(&[]);
 
     let is_removing = |volume| world.state().volume(volume).unwrap().removing;
-    assert_eq!((is_removing(VOLUME), is_removing("jaco_shop_late")), (true, false));
+    assert_eq!((is_removing(&VOLUME.into()), is_removing(&"jaco_shop_late".into())), (true, false));
 }
 
 #[test]

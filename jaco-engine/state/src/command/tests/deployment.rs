@@ -4,7 +4,7 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         AuditKind, Deployment, DeploymentPhase, Intent, NodeId, Placement, Protocol, PublishedPort,
-        ReplicaState, TlsMode,
+        ReplicaState, StorageName, TlsMode,
     },
 };
 
@@ -232,7 +232,7 @@ fn a_rollback_of_a_stopped_deployment_starts_no_rollout() {
 fn a_deletion_ends_with_the_last_replica_and_then_the_volumes() {
     let mut s = Scenario::new();
     s.deploy(Stack::new("shop").stateful("db", "db:1"));
-    let volumes = vec!["jaco_shop_db".to_owned()];
+    let volumes = vec![StorageName::from("jaco_shop_db")];
     assert_eq!(s.run(delete(true)), Outcome::Deleted { volumes: volumes.clone() });
     assert_eq!(refused(&s.run(shop("web:1"))), ErrorCode::Conflict);
     assert_eq!(s.run(delete(false)), Outcome::Deleted { volumes: volumes.clone() });
@@ -241,14 +241,14 @@ fn a_deletion_ends_with_the_last_replica_and_then_the_volumes() {
     let id = replica_id("shop", "db", 1);
     s.reconcile("shop", vec![crate::command::Action::Remove { replica: id.clone() }]);
     assert_eq!(s.replica(&id).intent, Intent::Remove);
-    assert!(!s.state.volume("jaco_shop_db").unwrap().removing, "it is still in use");
+    assert!(!s.state.volume(&"jaco_shop_db".into()).unwrap().removing, "it is still in use");
     s.report(&id, None);
-    assert!(s.state.volume("jaco_shop_db").unwrap().removing);
-    let node = s.state.volume("jaco_shop_db").unwrap().node;
+    assert!(s.state.volume(&"jaco_shop_db".into()).unwrap().removing);
+    let node = s.state.volume(&"jaco_shop_db".into()).unwrap().node;
     s.run(Command::Report(jaco_model::model::Report {
         node,
         replicas: vec![],
-        removed_volumes: volumes,
+        removed_volumes: volumes.into_iter().map(String::from).collect(),
     }));
     assert!(s.state.deployment(&name("shop")).is_none());
     assert_eq!((s.state.events.len(), s.state.revisions.len(), s.state.volumes.len()), (0, 0, 0));
@@ -262,20 +262,20 @@ fn a_deletion_without_volumes_keeps_where_they_are() {
     s.reconcile("shop", vec![crate::command::Action::Remove { replica: ids[0].clone() }]);
     s.report(&ids[0], None);
     assert!(s.state.deployment(&name("shop")).is_none());
-    assert!(s.state.volume("jaco_shop_db").is_some());
+    assert!(s.state.volume(&"jaco_shop_db".into()).is_some());
 
     s.set_version("0.1.0");
     assert_eq!(refused(&s.run(delete(true))), ErrorCode::DeploymentNotFound, "0.1.0 refuses it");
     s.set_version(env!("CARGO_PKG_VERSION"));
     assert_eq!(refused(&s.run(delete(false))), ErrorCode::DeploymentNotFound);
-    let volumes = vec!["jaco_shop_db".to_owned()];
+    let volumes = vec![StorageName::from("jaco_shop_db")];
     assert_eq!(s.run(delete(true)), Outcome::Deleted { volumes: volumes.clone() });
-    assert!(s.state.volume("jaco_shop_db").unwrap().removing);
+    assert!(s.state.volume(&"jaco_shop_db".into()).unwrap().removing);
     assert_eq!(refused(&s.run(shop("web:1"))), ErrorCode::Conflict, "not before they are gone");
     s.run(Command::Report(jaco_model::model::Report {
         node: NodeId(1),
         replicas: vec![],
-        removed_volumes: volumes,
+        removed_volumes: volumes.into_iter().map(String::from).collect(),
     }));
     assert!(s.state.deployment(&name("shop")).is_none());
     assert_eq!((s.state.revisions.len(), s.state.volumes.len()), (0, 0));

@@ -176,7 +176,7 @@ impl RandomStep {
         Report {
             node: row.map_or(NodeId(1), |r| r.node),
             replicas,
-            removed_volumes: removing.collect(),
+            removed_volumes: removing.map(String::from).collect(),
         }
     }
 

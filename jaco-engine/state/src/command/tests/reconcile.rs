@@ -93,7 +93,7 @@ fn a_global_replica_is_named_after_its_node() {
 fn a_volume_stays_on_the_node_of_its_first_replica() {
     let mut s = Scenario::new();
     s.deploy(Stack::new("shop").stateful("db", "db:1"));
-    let volume = s.state.volume("jaco_shop_db").unwrap();
+    let volume = s.state.volume(&"jaco_shop_db".into()).unwrap();
     assert_eq!((volume.node, volume.external), (NodeId(1), false));
 }
 

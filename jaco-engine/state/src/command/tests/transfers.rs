@@ -93,7 +93,7 @@ impl TransferFixture {
 
         // The node reports that the volume exists.
         let node = world.state().node_named(&name("a")).expect("the node").id;
-        let confirmed = [(DATA.to_owned(), false)].into();
+        let confirmed = [(DATA.into(), false)].into();
         let found = RecordVolumes { node, found: Vec::new(), confirmed, is_inventory: false };
         world.command(Command::RecordVolumes(found));
 
@@ -111,7 +111,8 @@ impl TransferFixture {
     /// Proposes a transfer, which becomes the one that the fixture follows.
     fn start(&mut self, kind: TransferKind, seed: &str) -> Outcome {
         let state = self.world.state();
-        let volume = state.volume_ref(state.live_volume(DATA, &name("a")).expect("the volume"));
+        let volume =
+            state.volume_ref(state.live_volume(&DATA.into(), &name("a")).expect("the volume"));
         let to = if matches!(kind, Export | Import) { "a" } else { "b" };
         let mut transfer =
             VolumeTransfer::new(seed, kind, vec![volume.clone()], name("a"), name(to));

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use jaco_model::{
     error::ErrorCode,
-    model::{DeploymentName, Digest, NodeFacts, NodeId, Report, Sealed, VolumeSpec},
+    model::{DeploymentName, Digest, NodeFacts, NodeId, Report, Sealed, StorageName, VolumeSpec},
 };
 
 use super::refused;
@@ -20,7 +20,7 @@ const NODE: NodeId = NodeId(1);
 const DATA: &str = "shop_data";
 
 fn remove(world: &mut World, volume: &str, force: bool) -> Outcome {
-    let removal = Some(VolumeRemoval { volume: volume.to_owned(), force });
+    let removal = Some(VolumeRemoval { volume: volume.to_owned().into(), force });
     let note = NoteVolumes { node: NODE, replicas: BTreeMap::new(), removal };
     world.command(Command::NoteVolumes(note))
 }
@@ -48,13 +48,13 @@ fn a_volume_is_removed_when_nothing_needs_it() {
     assert!(message.starts_with("revision 1 of shop uses volume shop/shop_data"), "{message}");
     assert!(hint.contains("`--force`"), "{hint}");
     assert_eq!(remove(&mut world, DATA, true), Outcome::Done);
-    assert!(world.state().volume(DATA).is_some_and(|volume| volume.removing));
+    assert!(world.state().volume(&DATA.into()).is_some_and(|volume| volume.removing));
     assert_eq!(remove(&mut world, DATA, false), Outcome::Done, "it is being removed");
 
     let removed_volumes = vec![DATA.to_owned()];
     let report = Report { node: NODE, replicas: Vec::new(), removed_volumes };
     assert_eq!(world.command(Command::Report(report)), Outcome::Done);
-    assert_eq!(world.state().volume(DATA), None);
+    assert_eq!(world.state().volume(&DATA.into()), None);
     assert_eq!(world.state().replicas().count(), 1, "the deployment runs on");
 }
 
@@ -97,7 +97,7 @@ fn a_volume_that_another_deployment_uses_is_not_deleted_with_its_own() {
         assert_eq!(deleted, Outcome::Deleted { volumes: Vec::new() });
         world.settle(&[]);
         assert_eq!(world.state().deployment(&name("shop")), None);
-        let volume = world.state().volume(DATA).unwrap();
+        let volume = world.state().volume(&DATA.into()).unwrap();
         assert!(!volume.removing, "{}", world.transcript());
         assert_eq!(volume.deployment, name::<DeploymentName>("stats"));
         // An update needs the volume as well.
@@ -106,7 +106,7 @@ fn a_volume_that_another_deployment_uses_is_not_deleted_with_its_own() {
 }
 
 /// Deletes the deployment `shop` with its volumes. Returns the names of these.
-fn delete_with_volumes(world: &mut World) -> Vec<String> {
+fn delete_with_volumes(world: &mut World) -> Vec<StorageName> {
     let delete = DeleteDeployment { deployment: name("shop"), volumes: true };
     let outcome = world.command(Command::DeleteDeployment(delete));
     world.settle(&[]);
@@ -123,14 +123,14 @@ fn a_used_volume_that_an_earlier_version_has_marked_is_kept_when_the_upgrade_is_
         world.settle(&[]);
     }
     assert_eq!(delete_with_volumes(&mut world), [DATA]);
-    assert!(world.state().volume(DATA).unwrap().removing);
+    assert!(world.state().volume(&DATA.into()).unwrap().removing);
 
     let facts = world.state().node(NODE).unwrap().facts.clone();
     let facts = Some(NodeFacts { version: "0.1.1".to_owned(), ..facts });
     let update = UpdateNode { node: NODE, facts, condition: None, closed_listeners: None };
     assert_eq!(world.command(Command::UpdateNode(update)), Outcome::Done);
     assert_eq!(world.state().deployment(&name("shop")), None);
-    let volume = world.state().volume(DATA).unwrap();
+    let volume = world.state().volume(&DATA.into()).unwrap();
     assert_eq!((volume.removing, &volume.deployment), (false, &name::<DeploymentName>("stats")));
     // An update needs the volume as well.
     world.deploy("stats", &[("db", stateful(1, DATA), "db:2")]);
@@ -146,14 +146,14 @@ fn a_volume_that_another_deployment_may_return_to_is_not_deleted_with_its_own() 
     // The rollout of a revision without the volume has begun.
     world.deploy("stats", &[("db", service(1), "db:2")]);
     assert_eq!(delete_with_volumes(&mut world), [""; 0]);
-    assert!(!world.state().volume(DATA).unwrap().removing, "{}", world.transcript());
+    assert!(!world.state().volume(&DATA.into()).unwrap().removing, "{}", world.transcript());
 }
 
 /// Deploys a service that uses the volume as an external one.
 fn deploy_with_external_volume(world: &mut World, deployment: &str) {
     let container = Digest::of(b"db:1");
     let sealed = Sealed { key_id: 1, bytes: Arc::from(&b"sealed"[..]) };
-    let spec = VolumeSpec { engine_name: DATA.to_owned(), external: true, ..Default::default() };
+    let spec = VolumeSpec { engine_name: DATA.into(), external: true, ..Default::default() };
     let apply = ApplyDeployment {
         deployment: name(deployment),
         services: [(name("db"), (stateful(1, DATA), container))].into(),
@@ -171,7 +171,7 @@ fn deploy_with_external_volume(world: &mut World, deployment: &str) {
 
 /// Checks that the volume is external and belongs to `stats`.
 fn assert_external(world: &World) {
-    let volume = world.state().volume(DATA).expect("its node is known");
+    let volume = world.state().volume(&DATA.into()).expect("its node is known");
     let owner: DeploymentName = name("stats");
     assert_eq!((&volume.deployment, volume.external, volume.removing), (&owner, true, false));
 }

@@ -3,7 +3,9 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use jaco_model::model::{DeploymentName, NodeId, Observation, Reason, Replica, ServiceName};
+use jaco_model::model::{
+    DeploymentName, NodeId, Observation, Reason, Replica, ServiceName, StorageName,
+};
 
 use crate::state::{DataLoss, Rules, StorageCondition, Transaction, VolumeRecord};
 
@@ -75,7 +77,7 @@ fn confirm_volumes(tx: &mut Transaction<'_>, replica: &Replica) {
     let revisions = revision.into_iter().chain(state.active_revision(&replica.id.deployment));
     let schedules = revisions.flat_map(|revision| revision.services.values()).map(|s| &s.schedule);
     let sidecars = schedules.filter(|s| s.beside.as_ref() == Some(&replica.id.service));
-    let of_sidecars: Vec<&String> = sidecars.flat_map(|schedule| &schedule.volumes).collect();
+    let of_sidecars: Vec<&StorageName> = sidecars.flat_map(|schedule| &schedule.volumes).collect();
 
     let records = volumes
         .filter(|name| !of_sidecars.contains(name))

@@ -3,8 +3,8 @@
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
-        AuditType, CopyId, CopyRole, Digest, Lineage, NodeId, NodeName, VolumeBackupStatus,
-        VolumeCopy, VolumeRef,
+        AuditType, CopyId, CopyRole, Digest, Lineage, NodeId, NodeName, StorageName,
+        VolumeBackupStatus, VolumeCopy, VolumeRef,
     },
     pb,
 };
@@ -31,7 +31,7 @@ pub struct ExamineVolumes {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VolumeFinding {
     /// The volume's name.
-    pub name: String,
+    pub name: StorageName,
     /// The id of the lineage that its row had. The finding says nothing about other data.
     pub expected: String,
     /// The lineage that is marked on disk, if the row is to have it.
@@ -223,7 +223,7 @@ impl Row for ExamineVolumes {
     type Message = pb::ExamineVolumes;
     fn write(&self) -> pb::ExamineVolumes {
         let findings = self.findings.iter().map(|finding| pb::examine_volumes::Finding {
-            name: finding.name.clone(),
+            name: finding.name.to_string(),
             expected: finding.expected.clone(),
             mark: finding.mark.clone().map(Into::into),
             condition: finding.condition.write(),
@@ -234,7 +234,7 @@ impl Row for ExamineVolumes {
         let mut findings = Vec::new();
         for finding in m.findings {
             findings.push(VolumeFinding {
-                name: finding.name,
+                name: finding.name.into(),
                 expected: finding.expected,
                 mark: finding.mark.map(TryInto::try_into).transpose()?,
                 condition: Row::read(finding.condition)?,

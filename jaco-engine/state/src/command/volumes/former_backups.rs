@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_model::{
     convert::InvalidMessage,
-    model::{Lineage, SucceedingBackup, VolumeBackup, VolumeBackupStatus, VolumeRef},
+    model::{Lineage, StorageName, SucceedingBackup, VolumeBackup, VolumeBackupStatus, VolumeRef},
     pb,
 };
 
@@ -59,7 +59,7 @@ impl RecordFormerBackups {
     }
 
     /// Returns the new status of a volume that the cluster has or awaits, if it differs.
-    fn revise_status(&self, state: &State, name: &str) -> Option<VolumeBackupStatus> {
+    fn revise_status(&self, state: &State, name: &StorageName) -> Option<VolumeBackupStatus> {
         let volume = find_volume(state, name)?;
         let data = state.find_last_lineage(name)?;
         let old = state.backup_status(name).cloned().unwrap_or(VolumeBackupStatus::new(volume));
@@ -95,7 +95,7 @@ impl RecordFormerBackups {
     }
 }
 
-fn find_volume(state: &State, name: &str) -> Option<VolumeRef> {
+fn find_volume(state: &State, name: &StorageName) -> Option<VolumeRef> {
     if state.is_awaited_volume(name) {
         return Some(state.backup_status(name)?.volume.clone());
     }
@@ -108,7 +108,7 @@ fn find_volume(state: &State, name: &str) -> Option<VolumeRef> {
 /// that, because restored data begins at the instant of its backup.
 fn find_successor(
     history: &[&VolumeBackup],
-    name: &str,
+    name: &StorageName,
     data: &Lineage,
 ) -> Option<SucceedingBackup> {
     let newest = history.last()?;

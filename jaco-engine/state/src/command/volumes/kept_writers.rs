@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_model::model::{DeploymentName, Intent, Replica, ReplicaState, Rollout, ServiceName};
+use jaco_model::model::{
+    DeploymentName, Intent, Replica, ReplicaState, Rollout, ServiceName, StorageName,
+};
 
 use crate::state::{RevisionContent, Rules, State, StoredRevision, StoredService};
 
@@ -67,7 +69,7 @@ pub(in crate::command) fn keep_writers(
     sentences
 }
 
-fn writes(content: &RevisionContent, service: &ServiceName, data: &str) -> bool {
+fn writes(content: &RevisionContent, service: &ServiceName, data: &StorageName) -> bool {
     content
         .services
         .get(service)
@@ -94,7 +96,7 @@ fn upgraded_data(
     restored: &RevisionContent,
 ) -> Option<String> {
     let mut written = service.schedule.written_data();
-    written.extend(state.volumes_of_replica(&replica.id).map(|volume| volume.name.as_str()));
+    written.extend(state.volumes_of_replica(&replica.id).map(|volume| &volume.name));
 
     match restored.services.get(&replica.id.service) {
         Some(old)
@@ -110,7 +112,7 @@ fn upgraded_data(
         None => {
             let failed =
                 state.active_revision(&replica.id.deployment).map(|r| RevisionContent::of(r))?;
-            let has_lost = |data: &&str| {
+            let has_lost = |data: &&StorageName| {
                 restored
                     .services
                     .keys()

@@ -14,11 +14,11 @@ pub(super) mod trash;
 use std::{collections::BTreeMap, sync::Arc};
 
 use jaco_model::{
-    convert::{InvalidMessage, parse},
+    convert::{InvalidMessage, convert_entries, parse},
     error::ErrorCode,
     model::{
-        DeploymentName, NodeId, ReplicaId, ServiceDefinition, ServiceName, UpdateOrder, Volume,
-        unnamed_file_path,
+        DeploymentName, NodeId, ReplicaId, ServiceDefinition, ServiceName, StorageName,
+        UpdateOrder, Volume, unnamed_file_path,
     },
     pb,
 };
@@ -36,7 +36,7 @@ pub struct NoteVolumes {
     /// The node.
     pub node: NodeId,
     /// All anonymous volumes of each replica, from path in the container to name in the engine.
-    pub replicas: BTreeMap<ReplicaId, BTreeMap<String, String>>,
+    pub replicas: BTreeMap<ReplicaId, BTreeMap<String, StorageName>>,
     /// A volume that an operator removes.
     pub removal: Option<VolumeRemoval>,
 }
@@ -51,7 +51,7 @@ impl NoteVolumes {
             if tx.view().replica(id).is_none_or(|replica| replica.node != self.node) {
                 continue;
             }
-            let row = |(path, name): (&String, &String)| ReplicaVolume {
+            let row = |(path, name): (&String, &StorageName)| ReplicaVolume {
                 replica: id.clone(),
                 path: path.clone(),
                 name: name.clone(),
@@ -81,7 +81,7 @@ impl NoteVolumes {
 fn bind_in_revisions(
     tx: &mut Transaction<'_>,
     deployment: &DeploymentName,
-    volume: Option<&String>,
+    volume: Option<&StorageName>,
     has_data: impl Fn(&ServiceName, &ServiceDefinition) -> bool,
 ) {
     let revisions: Vec<Arc<StoredRevision>> =
@@ -114,7 +114,7 @@ pub(super) fn bind_to_file(tx: &mut Transaction<'_>, record: &VolumeRecord) {
     bind_in_revisions(tx, &file.deployment, Some(&file.name), |service, schedule| {
         let is_unnamed = !schedule.describes_storage()
             && record.key.starts_with(&unnamed_file_path(service, "/"));
-        is_unnamed || schedule.file_volumes().any(|(_, volume)| volume == file.name)
+        is_unnamed || schedule.file_volumes().any(|(_, volume)| *volume == file.name)
     });
 }
 
@@ -204,10 +204,10 @@ impl Row for NoteVolumes {
     fn write(&self) -> pb::NoteVolumes {
         let replicas = self.replicas.iter().map(|(id, volumes)| pb::note_volumes::ReplicaVolumes {
             replica: id.to_string(),
-            volumes: volumes.clone(),
+            volumes: convert_entries(volumes.clone()),
         });
         let removal = self.removal.as_ref().map(|removal| pb::note_volumes::VolumeRemoval {
-            volume: removal.volume.clone(),
+            volume: removal.volume.to_string(),
             force: removal.force,
         });
         pb::NoteVolumes { node: self.node.0, replicas: replicas.collect(), removal }
@@ -217,9 +217,9 @@ impl Row for NoteVolumes {
         Ok(Self {
             node: NodeId(m.node),
             replicas: replicas
-                .map(|r| Ok((parse("replica", &r.replica)?, r.volumes)))
+                .map(|r| Ok((parse("replica", &r.replica)?, convert_entries(r.volumes))))
                 .collect::<Result<_, InvalidMessage>>()?,
-            removal: m.removal.map(|r| VolumeRemoval { volume: r.volume, force: r.force }),
+            removal: m.removal.map(|r| VolumeRemoval { volume: r.volume.into(), force: r.force }),
         })
     }
 }

@@ -6,11 +6,11 @@ use std::{
 };
 
 use jaco_model::{
-    convert::InvalidMessage,
+    convert::{InvalidMessage, convert_entries},
     error::ErrorCode,
     model::{
         AuditType, DeploymentName, Digest, FILE_VOLUME_PREFIX, Intent, NodeId, PreviewSpec,
-        Replica, ReplicaState, VolumeKind, VolumeRef, volume_location,
+        Replica, ReplicaState, StorageName, VolumeKind, VolumeRef, volume_location,
     },
     pb,
 };
@@ -48,7 +48,7 @@ pub struct ApplyWithVolumes {
     /// The volumes that nodes have, and that the state lacks or has on the wrong node.
     pub volumes: Vec<VolumeRecord>,
     /// The `name` in the compose file for which a volume stands from now on, by its own name.
-    pub aliases: BTreeMap<String, String>,
+    pub aliases: BTreeMap<StorageName, StorageName>,
     /// Digest of the facts on which the choice of storage relied.
     pub basis: Digest,
     /// The services of inactive profiles.
@@ -71,7 +71,7 @@ pub struct RecordVolumes {
     /// Volumes that the state lacks.
     pub found: Vec<VolumeRecord>,
     /// The names of recorded volumes that exist, each with true if JACO has not created it.
-    pub confirmed: BTreeMap<String, bool>,
+    pub confirmed: BTreeMap<StorageName, bool>,
     /// True if `found` contains the volumes that the node had before it joined.
     pub is_inventory: bool,
 }
@@ -87,7 +87,7 @@ pub struct AdoptVolumes {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForgetVolume {
     /// Its name on the node.
-    pub name: String,
+    pub name: StorageName,
     /// The node.
     pub node: NodeId,
     /// True if the node still has the volume.
@@ -343,7 +343,7 @@ fn remove_with_main(tx: &mut Transaction<'_>, replica: &Replica) {
 }
 
 /// Removes the replicas that need a volume of a node.
-pub(super) fn remove_users(tx: &mut Transaction<'_>, name: &str, node: NodeId) {
+pub(super) fn remove_users(tx: &mut Transaction<'_>, name: &StorageName, node: NodeId) {
     let users = tx.view().replicas_on(node).filter(|replica| {
         replica.intent == Intent::Run
             && !replica.is_completed()
@@ -432,7 +432,7 @@ pub(in crate::command) fn name_volumes(tx: &mut Transaction<'_>, deployment: &De
         return;
     }
     let used = revision.services.values().flat_map(|service| &service.schedule.volumes);
-    let keys: BTreeMap<&String, String> =
+    let keys: BTreeMap<&StorageName, String> =
         used.filter_map(|name| Some((name, key_in_revision(revision, name)?))).collect();
     let renamed = state
         .volume_records()
@@ -465,7 +465,7 @@ impl Row for ApplyWithVolumes {
         pb::ApplyWithVolumes {
             apply: Some(self.apply.write()),
             volumes: write_rows(&self.volumes),
-            aliases: self.aliases.clone(),
+            aliases: convert_entries(self.aliases.clone()),
             basis: self.basis.0.to_vec(),
             inactive: self.inactive.as_ref().map(Row::write),
             preview: self.preview.as_ref().map(json),
@@ -478,7 +478,7 @@ impl Row for ApplyWithVolumes {
         Ok(Self {
             apply: ApplyDeployment::read(required("apply", m.apply)?)?,
             volumes: read_rows(m.volumes)?,
-            aliases: m.aliases,
+            aliases: convert_entries(m.aliases),
             basis: digest("basis", &m.basis)?,
             inactive: optional(m.inactive)?,
             preview: m.preview.map(|spec| from_json("preview", &spec)).transpose()?,
@@ -501,7 +501,7 @@ impl Row for RecordVolumes {
         pb::RecordVolumes {
             node: self.node.0,
             found: write_rows(&self.found),
-            confirmed: self.confirmed.clone(),
+            confirmed: convert_entries(self.confirmed.clone()),
             is_inventory: self.is_inventory,
         }
     }
@@ -509,7 +509,7 @@ impl Row for RecordVolumes {
         Ok(Self {
             node: NodeId(m.node),
             found: read_rows(m.found)?,
-            confirmed: m.confirmed,
+            confirmed: convert_entries(m.confirmed),
             is_inventory: m.is_inventory,
         })
     }
@@ -528,9 +528,13 @@ impl Row for AdoptVolumes {
 impl Row for ForgetVolume {
     type Message = pb::ForgetVolume;
     fn write(&self) -> pb::ForgetVolume {
-        pb::ForgetVolume { name: self.name.clone(), node: self.node.0, is_present: self.is_present }
+        pb::ForgetVolume {
+            name: self.name.to_string(),
+            node: self.node.0,
+            is_present: self.is_present,
+        }
     }
     fn read(m: pb::ForgetVolume) -> Result<Self, InvalidMessage> {
-        Ok(Self { name: m.name, node: NodeId(m.node), is_present: m.is_present })
+        Ok(Self { name: m.name.into(), node: NodeId(m.node), is_present: m.is_present })
     }
 }

@@ -2,7 +2,7 @@
 
 use jaco_model::{
     error::ErrorCode,
-    model::{AuditType, Deployment, Intent, NodeId, Volume, volume_location},
+    model::{AuditType, Deployment, Intent, NodeId, StorageName, Volume, volume_location},
 };
 
 use super::trash;
@@ -15,7 +15,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VolumeRemoval {
     /// Its name in the engine.
-    pub volume: String,
+    pub volume: StorageName,
     /// Removes it even if a rollback could use it again.
     pub force: bool,
 }
@@ -37,7 +37,7 @@ impl VolumeRemoval {
         self.check_unused(tx.view(), &volume)?;
         let facts = payload([
             ("deployment", volume.deployment.to_string()),
-            ("volume", name.clone()),
+            ("volume", name.to_string()),
             ("node", tx.view().node_name(node).to_string()),
         ]);
         tx.audit(AuditType::VolumeRemove, facts);
@@ -94,7 +94,7 @@ impl VolumeRemoval {
         &self,
         state: &State,
         deployment: &Deployment,
-        volume: &str,
+        volume: &StorageName,
     ) -> Result<(), Rejection> {
         let name = &deployment.name;
         let rollout = deployment.rollout.as_ref();
@@ -124,9 +124,9 @@ impl VolumeRemoval {
 /// Returns a service of a revision that names a volume.
 pub(in crate::command) fn user_in<'a>(
     revision: &'a StoredRevision,
-    volume: &str,
+    volume: &StorageName,
 ) -> Option<&'a str> {
     let mut services = revision.services.iter();
-    let names = |volumes: &[String]| volumes.iter().any(|name| name == volume);
+    let names = |volumes: &[StorageName]| volumes.iter().any(|name| name == volume);
     services.find(|(_, service)| names(&service.schedule.volumes)).map(|(name, _)| name.as_str())
 }

@@ -40,7 +40,7 @@ pub fn list_outages(state: &State) -> BTreeSet<Outage> {
     let missing = state
         .volume_records()
         .filter(|record| !record.spare && record.condition == StorageCondition::Missing)
-        .map(|record| Outage::Volume(record.volume.name.clone()));
+        .map(|record| Outage::Volume(record.volume.name.to_string()));
 
     nodes.chain(missing).collect()
 }
@@ -51,7 +51,7 @@ pub fn find_outage(state: &State, volumes: &[VolumeRef], node: &Node) -> Option<
     if !node.condition.holds_replicas() {
         return Some(Outage::Node(node.id, node.condition_since));
     }
-    find_missing(state, volumes).map(|volume| Outage::Volume(volume.name.clone()))
+    find_missing(state, volumes).map(|volume| Outage::Volume(volume.name.to_string()))
 }
 
 pub(crate) fn find_missing<'a>(state: &State, volumes: &'a [VolumeRef]) -> Option<&'a VolumeRef> {

@@ -51,7 +51,7 @@ fn a_living_node_whose_volume_has_vanished_must_stop_its_writers_itself() {
     assert!(list_outages(&rows.state).is_empty());
 
     rows.put_volume("data", |record| record.condition = StorageCondition::Missing);
-    assert_eq!(list_outages(&rows.state), [Outage::Volume(volume("data").name)].into());
+    assert_eq!(list_outages(&rows.state), [Outage::Volume(volume("data").name.into())].into());
     let obstacle = find_takeover_obstacle(&rows.state, rows.copy("standing"), &|_| Duration::MAX);
     assert_eq!(obstacle.unwrap(), "waiting for a to stop its containers");
 }

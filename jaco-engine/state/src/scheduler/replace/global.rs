@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jaco_model::model::{Node, Replica, Slot};
+use jaco_model::model::{Node, Replica, Slot, StorageName};
 
 use super::{
     super::{
@@ -45,7 +45,7 @@ impl<'a> Steps<'_, 'a> {
             if !vacant {
                 continue;
             }
-            let is_removed = |volume: &&String| {
+            let is_removed = |volume: &&StorageName| {
                 pass.state.volume_on(volume, node.id).is_some_and(|row| row.removing)
             };
             if let Some(volume) = service.planned.schedule.volumes.iter().find(is_removed) {

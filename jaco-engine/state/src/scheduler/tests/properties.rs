@@ -56,7 +56,7 @@ fn schedule() -> impl Strategy<Value = ServiceDefinition> {
                 mode: if job { Mode::Job } else { Mode::Service },
                 max_replicas_per_node: most,
                 reserved_memory_bytes: if reserves { 3 << 30 } else { 0 },
-                volumes: if volume { vec!["data".to_owned()] } else { Vec::new() },
+                volumes: if volume { vec!["data".into()] } else { Vec::new() },
                 stateful: volume,
                 update: UpdateConfig {
                     parallelism,

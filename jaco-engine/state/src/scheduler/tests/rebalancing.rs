@@ -148,7 +148,7 @@ fn a_replica_is_not_moved_away_from_data_that_only_its_image_declares() {
     let mut world = world(&[("db", service(1))]);
     let samples = samples(&world, 950, 100, 300);
     assert!(decided(&world, &samples).relocation.is_some());
-    let volumes = [("/data".to_owned(), "jaco.shop.db.1_data".to_owned())].into();
+    let volumes = [("/data".to_owned(), "jaco.shop.db.1_data".into())].into();
     let node = world.node_id("hot");
     let replicas = [(name("shop.db.1"), volumes)].into();
     let note = NoteVolumes { node, replicas, removal: None };

@@ -288,7 +288,7 @@ fn a_run_that_finds_no_node_says_so_and_waits() {
 #[test]
 fn a_run_follows_its_data() {
     let schedule = ServiceDefinition {
-        volumes: vec!["jaco_shop_db".to_owned()],
+        volumes: vec!["jaco_shop_db".into()],
         stateful: true,
         ..every_minute()
     };

@@ -97,8 +97,8 @@ fn a_stopped_run_on_a_lost_node_blocks_no_other_run() {
 fn writer_on(node: &str, replicas: u32) -> ServiceDefinition {
     let placement = Some(Placement::Hosts([name(node)].into()));
     let mut schedule = ServiceDefinition { placement, ..stateful(replicas, "data") };
-    schedule.describe_mount("data", true);
-    schedule.describe_network_volume("data", "nas:/data");
+    schedule.describe_mount(&"data".into(), true);
+    schedule.describe_network_volume(&"data".into(), "nas:/data");
     schedule
 }
 

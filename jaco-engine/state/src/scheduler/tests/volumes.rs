@@ -28,7 +28,7 @@ fn noted() -> World {
 
 fn note(world: &mut World, replica: &str, volume: &str) {
     let node = world.state().replica(&name(replica)).unwrap().node;
-    let volumes = [("/data".to_owned(), volume.to_owned())].into();
+    let volumes = [("/data".to_owned(), volume.into())].into();
     let replicas = [(name(replica), volumes)].into();
     let outcome =
         world.command(Command::NoteVolumes(NoteVolumes { node, replicas, removal: None }));
@@ -126,7 +126,7 @@ fn a_service_waits_until_its_former_volume_is_removed() {
         world.deploy("shop", std::slice::from_ref(&web));
         world.settle(&[]);
         let node = world.node_id("a");
-        let removal = Some(VolumeRemoval { volume: "shop_data".to_owned(), force: true });
+        let removal = Some(VolumeRemoval { volume: "shop_data".into(), force: true });
         let note = NoteVolumes { node, replicas: Default::default(), removal };
         assert_eq!(world.command(Command::NoteVolumes(note)), Outcome::Done);
         // The first release has accepted this.
@@ -170,7 +170,7 @@ fn without_volume(replicas: u32) -> (World, NodeId) {
     let mut world = World::with_health_checks(&["a", "b", "c"]);
     world.deploy("shop", &[("db", stateful(replicas, "shop_data"), "db:1")]);
     world.settle(&[]);
-    let home = world.state().volume("shop_data").unwrap().node;
+    let home = world.state().volume(&"shop_data".into()).unwrap().node;
     world.deploy("shop", &[("db", service(replicas), "db:2")]);
     world.settle(&[]);
     assert!(world.state().replicas().all(|r| r.node != home), "{}", world.transcript());
@@ -262,7 +262,8 @@ fn a_replica_does_not_exchange_its_data_for_a_directory_of_a_removed_node() {
     roll_back(&mut world);
     world.settle(&[]);
     let state = world.state();
-    let kept = state.replicas().filter(|r| r.is_running() && state.mounts_volume(r, "shop_data"));
+    let kept =
+        state.replicas().filter(|r| r.is_running() && state.mounts_volume(r, &"shop_data".into()));
     assert_eq!(kept.count(), 1, "{}", world.transcript());
     let unplaced = &state.deployment(&name("shop")).unwrap().unplaced;
     assert!(unplaced.values().any(|why| why.contains("gone")), "{unplaced:?}");
@@ -307,7 +308,7 @@ fn failed_replicas_follow_the_first_one_that_gets_a_new_volume() {
     }
     world.deploy("shop", &[("db", stateful(2, "shop_data"), "db:2")]);
     world.settle(&[]);
-    let node = world.state().volume("shop_data").unwrap().node;
+    let node = world.state().volume(&"shop_data".into()).unwrap().node;
     assert_all_on(&world, node, 2);
 }
 

@@ -4,7 +4,8 @@ use std::{collections::BTreeSet, time::Duration};
 
 use jaco_model::model::{
     Availability, CopyRole, DeletionCause, Node, NodeCondition, NodeId, NodeName, NodeStatus,
-    Placement, ServiceDefinition, Timestamp, TransferPhase, Volume, VolumeCopy, VolumeRef,
+    Placement, ServiceDefinition, StorageName, Timestamp, TransferPhase, Volume, VolumeCopy,
+    VolumeRef,
 };
 
 use super::{
@@ -183,7 +184,7 @@ pub(super) fn choose_copy_node<'a>(
 fn list_copied_volumes<'a>(
     state: &'a State,
     node: &'a Node,
-) -> impl Iterator<Item = (&'a str, Duration)> {
+) -> impl Iterator<Item = (&'a StorageName, Duration)> {
     let own = state.volume_records().filter(|record| {
         let is_copyable = record.confirmed && !record.condition.is_uncopyable();
         record.volume.node == node.id && is_copyable && !record.volume.removing
@@ -194,12 +195,18 @@ fn list_copied_volumes<'a>(
 
         // The copy of a volume that nothing uses stays as it is.
         state.dependants_of_volume(record).next()?;
-        Some((name.as_str(), interval.to_std()))
+        Some((name, interval.to_std()))
     })
 }
 
 /// Returns whether the standing copy of a volume on `own` must be updated, or made elsewhere.
-fn is_copy_due(state: &State, own: &Node, name: &str, interval: Duration, now: Timestamp) -> bool {
+fn is_copy_due(
+    state: &State,
+    own: &Node,
+    name: &StorageName,
+    interval: Duration,
+    now: Timestamp,
+) -> bool {
     // A copy on the node of its volume is lost with it, so it must not wait for its interval.
     let can_leave = || {
         let group = state.live_volume(name, &own.name).map(|record| state.owned_group(record));
@@ -239,7 +246,7 @@ fn is_regrouped(state: &State, record: &VolumeRecord, copy: &VolumeCopy) -> bool
     let wanted = BTreeSet::from_iter(group.iter().filter(counts).map(|volume| &volume.name));
     let copied = BTreeSet::from_iter(copy.volumes.iter().filter(counts).map(|volume| &volume.name));
 
-    let exists = |name: &&String| {
+    let exists = |name: &&StorageName| {
         state.volume_record(name, record.volume.node).is_some_and(|stored| stored.has_data())
     };
     wanted != copied && wanted.iter().all(exists)
@@ -263,7 +270,7 @@ pub(super) fn is_copy_blocked(state: &State, update: &Transfer) -> bool {
 
 /// Returns the update of a standing copy that a node should start now.
 fn plan_standing_copy(state: &State, own: &Node, now: Timestamp) -> Option<Transfer> {
-    let plan = |name: &str| {
+    let plan = |name: &StorageName| {
         let group = state.owned_group(state.live_volume(name, &own.name)?);
         let to = choose_copy_node(state, &group, own, now).name.clone();
         let seed = format!("{name} {}", state.index());

@@ -22,13 +22,13 @@ impl Row for ReplicaVolume {
         pb::ReplicaVolumeRow {
             replica: self.replica.to_string(),
             path: self.path.clone(),
-            name: self.name.clone(),
+            name: self.name.to_string(),
             node: self.node.0,
         }
     }
     fn read(m: pb::ReplicaVolumeRow) -> Result<Self, InvalidMessage> {
         let replica = parse("replica", &m.replica)?;
-        Ok(Self { replica, path: m.path, name: m.name, node: NodeId(m.node) })
+        Ok(Self { replica, path: m.path, name: m.name.into(), node: NodeId(m.node) })
     }
 }
 
@@ -36,7 +36,7 @@ impl Row for VolumeRecord {
     type Message = pb::VolumeRow;
     fn write(&self) -> pb::VolumeRow {
         pb::VolumeRow {
-            name: self.volume.name.clone(),
+            name: self.volume.name.to_string(),
             node: self.volume.node.0,
             deployment: self.volume.deployment.to_string(),
             external: self.volume.external,
@@ -56,7 +56,7 @@ impl Row for VolumeRecord {
     }
     fn read(m: pb::VolumeRow) -> Result<Self, InvalidMessage> {
         let volume = Arc::new(Volume {
-            name: m.name,
+            name: m.name.into(),
             node: NodeId(m.node),
             deployment: parse("deployment", &m.deployment)?,
             external: m.external,
@@ -130,10 +130,10 @@ impl Row for VolumeProtection {
     fn write(&self) -> pb::ProtectionRow {
         pb::ProtectionRow {
             deployment: self.deployment.to_string(),
-            name: self.name.clone(),
+            name: self.name.to_string(),
             policy: json(&self.policy),
             writers: self.writers.iter().map(ToString::to_string).collect(),
-            alias: self.alias.clone(),
+            alias: self.alias.clone().map(Into::into),
         }
     }
     fn read(m: pb::ProtectionRow) -> Result<Self, InvalidMessage> {
@@ -142,8 +142,8 @@ impl Row for VolumeProtection {
             deployment: parse("deployment", &m.deployment)?,
             policy: from_json("policy", &m.policy)?,
             writers: writers.collect::<Result<_, _>>()?,
-            alias: m.alias,
-            name: m.name,
+            alias: m.alias.map(Into::into),
+            name: m.name.into(),
         })
     }
 }

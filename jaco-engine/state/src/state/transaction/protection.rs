@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use jaco_model::model::DeploymentName;
+use jaco_model::model::{DeploymentName, StorageName};
 
 use super::Transaction;
 use crate::state::{Rules, VolumeProtection, volumes::protection::ANONYMOUS_PREFIX};
@@ -37,7 +37,12 @@ impl Transaction<'_> {
     }
 
     /// Records that a volume of the active revision stands for a `name` in the compose file.
-    pub(crate) fn set_alias(&mut self, deployment: &DeploymentName, name: &str, alias: &str) {
+    pub(crate) fn set_alias(
+        &mut self,
+        deployment: &DeploymentName,
+        name: &StorageName,
+        alias: &StorageName,
+    ) {
         if let Some(row) = self.state.protection(deployment, name) {
             self.put_protection(VolumeProtection { alias: Some(alias.to_owned()), ..row.clone() });
         }
@@ -75,7 +80,7 @@ impl Transaction<'_> {
         }
     }
 
-    fn list_mounted(&self, deployment: &DeploymentName) -> BTreeSet<String> {
+    fn list_mounted(&self, deployment: &DeploymentName) -> BTreeSet<StorageName> {
         let active = self.state.active_revision(deployment);
         let services = active.into_iter().flat_map(|active| active.services.values());
         services.flat_map(|service| service.schedule.volumes.iter().cloned()).collect()

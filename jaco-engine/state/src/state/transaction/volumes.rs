@@ -3,7 +3,7 @@
 use std::{iter, sync::Arc};
 
 use jaco_model::model::{
-    DeploymentName, Identity, Intent, Lineage, NodeId, ReplicaId, ServiceName, Volume,
+    DeploymentName, Identity, Intent, Lineage, NodeId, ReplicaId, ServiceName, StorageName, Volume,
     VolumeBackupStatus, VolumeRef,
 };
 
@@ -56,7 +56,7 @@ impl Transaction<'_> {
     /// Removes the row of a volume. The caller decides what becomes of its copies.
     pub(crate) fn remove_volume_row(
         &mut self,
-        name: &str,
+        name: &StorageName,
         node: NodeId,
     ) -> Option<Arc<VolumeRecord>> {
         let old = self.state.volumes.remove(&(name.to_owned(), node))?;
@@ -65,7 +65,7 @@ impl Transaction<'_> {
         Some(old)
     }
 
-    pub(crate) fn remove_backup_status(&mut self, name: &str) {
+    pub(crate) fn remove_backup_status(&mut self, name: &StorageName) {
         self.state.volume_backups.remove(&name.to_owned());
     }
 
@@ -104,9 +104,9 @@ impl Transaction<'_> {
     }
 
     /// Forgets which replica has an anonymous volume.
-    pub(crate) fn forget_anonymous_volume(&mut self, name: &str, node: NodeId) {
+    pub(crate) fn forget_anonymous_volume(&mut self, name: &StorageName, node: NodeId) {
         let rows = self.state.replica_volumes.iter();
-        let gone = rows.filter(|(_, row)| row.name == name && row.node == node);
+        let gone = rows.filter(|(_, row)| row.name == *name && row.node == node);
         let gone: Vec<_> = gone.map(|(key, _)| key.clone()).collect();
         for key in gone {
             self.state.replica_volumes.remove(&key);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use jaco_model::model::{NodeName, Replica, Timestamp, VolumeBackupStatus, VolumeRef};
+use jaco_model::model::{NodeName, Replica, StorageName, Timestamp, VolumeBackupStatus, VolumeRef};
 
 use crate::state::{BackupOperation, Rules, State, Transfer, TransferOperation, VolumeRecord};
 
@@ -13,7 +13,7 @@ impl State {
     }
 
     /// Returns the results of a volume's backups.
-    pub fn backup_status(&self, name: &str) -> Option<&VolumeBackupStatus> {
+    pub fn backup_status(&self, name: &StorageName) -> Option<&VolumeBackupStatus> {
         self.volume_backups.find(name).map(|status| &**status)
     }
 
@@ -38,7 +38,9 @@ impl State {
 
         let volumes = transfer.volumes.iter();
         volumes
-            .filter(|volume| archived.is_empty() || archived.contains(&volume.name))
+            .filter(|volume| {
+                archived.is_empty() || archived.iter().any(|name| volume.name == name.as_str())
+            })
             .filter(|volume| is_dump || self.has_file_backups(volume))
             .collect()
     }
@@ -52,12 +54,12 @@ impl State {
     }
 
     /// Returns whether services wait for a restore of a volume.
-    pub fn is_awaited_volume(&self, name: &str) -> bool {
+    pub fn is_awaited_volume(&self, name: &StorageName) -> bool {
         self.backup_status(name).is_some_and(|status| !status.awaited_by.is_empty())
     }
 
     /// Returns the row that a volume has got on some node while its services wait for its data.
-    pub fn find_placeholder(&self, name: &str) -> Option<&VolumeRecord> {
+    pub fn find_placeholder(&self, name: &StorageName) -> Option<&VolumeRecord> {
         let is_awaited = self.is_awaited_volume(name) && self.follows(Rules::V0_1_3);
         self.used_volume(name).filter(|record| is_awaited && !record.confirmed)
     }
@@ -69,7 +71,7 @@ impl State {
                 == Some((replica.id.deployment.as_str(), replica.id.service.as_str()))
         };
         // A service that was added or renamed since the loss would start on an empty volume.
-        let mounts_placeholder = |name: &str| {
+        let mounts_placeholder = |name: &StorageName| {
             let placeholder = self.find_placeholder(name);
             placeholder.is_some_and(|record| record.volume.node == replica.node)
                 && self.mounts_volume(replica, name)
@@ -86,7 +88,7 @@ impl State {
         let platform = self.node_named(node).map_or("", |node| &node.facts.platform);
         let writers = self.services_in_force().filter(|(deployment, _, service)| {
             volumes.iter().any(|v| {
-                v.deployment == **deployment && service.schedule.written_data().contains(&&*v.name)
+                v.deployment == **deployment && service.schedule.written_data().contains(&&v.name)
             })
         });
         Vec::from_iter(BTreeSet::from_iter(

@@ -209,7 +209,7 @@ impl State {
         let mut all = Vec::new();
         for ((deployment, path, node), services) in writers {
             let deployment = deployment.clone();
-            let volume = VolumeRef { id: path.into(), name: path.to_owned(), deployment };
+            let volume = VolumeRef { id: path.as_str().into(), name: path.to_owned(), deployment };
             let mut exposure = VolumeExposure::new(volume);
             exposure.node = Some(self.node_name(node));
             exposure.services = services.into_iter().collect();

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use jaco_model::model::{
-    CopyRole, FailoverPolicy, Node, NodeId, Replica, ReplicaId, Span, VolumeCopy, VolumeRef,
-    WriterStatus,
+    CopyRole, FailoverPolicy, Node, NodeId, Replica, ReplicaId, Span, StorageName, VolumeCopy,
+    VolumeRef, WriterStatus,
 };
 
 use crate::state::{Rules, State, Transfer, VolumeRecord};
@@ -78,7 +78,7 @@ impl State {
 
     /// Returns whether a replica may change one of these volumes.
     pub fn writes_to(&self, replica: &Replica, volumes: &[VolumeRef]) -> bool {
-        let is_listed = |name: &str| volumes.iter().any(|volume| volume.name == name);
+        let is_listed = |name: &StorageName| volumes.iter().any(|volume| volume.name == *name);
 
         // A revision from before 0.1.2 does not say which of its mounts are writable.
         match self.service_of_replica(replica) {

@@ -68,7 +68,7 @@ impl State {
         let writers = self.volume_users(record).filter(|(.., service)| {
             // A service does not list its anonymous volumes, and always writes to them.
             let schedule = &service.schedule;
-            !schedule.volumes.contains(name) || schedule.written_data().contains(&name.as_str())
+            !schedule.volumes.contains(name) || schedule.written_data().contains(&name)
         });
         writers.map(|(deployment, service, _)| (deployment, service)).collect()
     }

@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 
 use jaco_model::model::{
-    DeploymentName, OperatorAction, Remedy, Timestamp, VolumeKind, VolumeName, VolumeRef,
+    DeploymentName, OperatorAction, Remedy, StorageName, Timestamp, VolumeKind, VolumeName,
+    VolumeRef,
 };
 
 use super::{StorageCondition, VolumeRecord, exposure::find_coverage};
@@ -41,7 +42,7 @@ impl State {
             .into_iter()
             .flat_map(|revision| &revision.services);
         let mut written = services.flat_map(|(_, service)| service.schedule.written_data());
-        let is_written = written.any(|name| name == volume.name);
+        let is_written = written.any(|name| *name == volume.name);
         (!is_written, !is_named, !is_anonymous, Reverse(bytes))
     }
 
@@ -97,7 +98,7 @@ impl State {
 
     /// Returns the instant of the backup with which a recovery continues the last data of a volume,
     /// unless the newest backup is known to have other data.
-    pub(crate) fn find_own_backup(&self, name: &str) -> Option<Timestamp> {
+    pub(crate) fn find_own_backup(&self, name: &StorageName) -> Option<Timestamp> {
         let status = self.backup_status(name)?;
         let last = self.find_last_lineage(name);
         if let Some(successor) = self.find_succeeding_backup(name)

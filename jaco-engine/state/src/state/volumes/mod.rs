@@ -16,8 +16,8 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_model::model::{
     CopyId, DeploymentName, DeploymentPhase, Digest, FILE_VOLUME_PREFIX, Identity, Lineage, NodeId,
-    NodeName, Replica, ResourceName, ServiceName, Timestamp, Volume, VolumeId, VolumeKind,
-    VolumeName, directory_of_key, transferred_volume_name, volume_location,
+    NodeName, Replica, ResourceName, ServiceName, StorageName, Timestamp, Volume, VolumeId,
+    VolumeKind, VolumeName, directory_of_key, transferred_volume_name, volume_location,
 };
 
 use super::State;
@@ -87,7 +87,12 @@ impl StorageCondition {
 impl VolumeRecord {
     /// Creates the row of a volume that a deployment is about to get on a node.
     #[must_use]
-    pub fn new(name: &str, node: NodeId, deployment: &DeploymentName, external: bool) -> Self {
+    pub fn new(
+        name: &StorageName,
+        node: NodeId,
+        deployment: &DeploymentName,
+        external: bool,
+    ) -> Self {
         let name = name.to_owned();
         let deployment = deployment.clone();
         let external = external || is_host_path(&name);
@@ -166,8 +171,8 @@ pub struct DataLoss {
 pub type ServiceInForce<'a> = (&'a DeploymentName, &'a ServiceName, &'a StoredService);
 
 /// Returns the name under which a path of a node is recorded.
-pub fn host_path_name(node: &NodeName, path: &str) -> String {
-    format!("{node}:{path}")
+pub fn host_path_name(node: &NodeName, path: &str) -> StorageName {
+    format!("{node}:{path}").into()
 }
 
 /// Returns whether a volume is a path of its node, and not a volume of the container engine.
@@ -176,12 +181,12 @@ pub fn is_host_path(name: &str) -> bool {
 }
 
 /// Returns the name by which the manifest of a revision knows a volume: its relative path, or its key.
-pub fn key_in_revision(revision: &StoredRevision, name: &str) -> Option<String> {
+pub fn key_in_revision(revision: &StoredRevision, name: &StorageName) -> Option<String> {
     let mut paths = revision.services.values().flat_map(|s| s.schedule.relative_paths());
     if let Some((_, path)) = paths.find(|(volume, _)| *volume == name) {
         return Some(path.to_owned());
     }
-    let (key, _) = revision.volumes.iter().find(|(_, spec)| spec.engine_name == name)?;
+    let (key, _) = revision.volumes.iter().find(|(_, spec)| spec.engine_name == *name)?;
     Some(directory_of_key(key.as_str()).unwrap_or_else(|| key.to_string()))
 }
 
@@ -193,36 +198,36 @@ impl State {
 
     /// Returns the row of a volume on one node.
     #[must_use]
-    pub fn volume_record(&self, name: &str, node: NodeId) -> Option<&Arc<VolumeRecord>> {
+    pub fn volume_record(&self, name: &StorageName, node: NodeId) -> Option<&Arc<VolumeRecord>> {
         self.volumes.find(&(name.to_owned(), node))
     }
 
     /// Returns the rows of the volumes with this name, by node.
     pub fn volume_records_named(
         &self,
-        name: &str,
+        name: &StorageName,
     ) -> impl Iterator<Item = &Arc<VolumeRecord>> + use<'_> {
         let range = (name.to_owned(), NodeId(0))..=(name.to_owned(), NodeId(u64::MAX));
         self.volumes.range(range).map(|(_, record)| record)
     }
 
     /// Returns the row of the volume with this name that services use. If there are several, returns the first node's.
-    pub fn used_volume(&self, name: &str) -> Option<&VolumeRecord> {
+    pub fn used_volume(&self, name: &StorageName) -> Option<&VolumeRecord> {
         self.volume_records_named(name).map(|record| &**record).find(|record| !record.spare)
     }
 
     /// Returns whether the volume of this name on a node is one that services use.
-    pub fn has_volume_on(&self, name: &str, node: NodeId) -> bool {
+    pub fn has_volume_on(&self, name: &StorageName, node: NodeId) -> bool {
         self.volume_record(name, node).is_some_and(|record| !record.spare)
     }
 
     /// Returns whether services use a volume of the engine instead of this directory of a host.
-    pub fn is_replaced_path(&self, name: &str) -> bool {
+    pub fn is_replaced_path(&self, name: &StorageName) -> bool {
         self.volume_records_named(name).any(|record| !record.spare && record.is_replaced_path())
     }
 
     /// Returns the node that the name of a host path specifies. The path belongs there even before it has a row.
-    pub(crate) fn node_of_host_path(&self, name: &str) -> Option<NodeId> {
+    pub(crate) fn node_of_host_path(&self, name: &StorageName) -> Option<NodeId> {
         let (node, _) = name.split_once(':')?;
         self.nodes().find(|row| row.name == node).map(|row| row.id)
     }
@@ -273,9 +278,9 @@ impl State {
     }
 
     /// Returns the id of the volume with this name, or the name if it has no row.
-    pub fn describe_volume(&self, name: &str) -> String {
+    pub fn describe_volume(&self, name: &StorageName) -> String {
         let record = self.volume_records_named(name).min_by_key(|record| record.spare);
-        record.map_or_else(|| name.to_owned(), |record| self.volume_id(record).into())
+        record.map_or_else(|| name.to_string(), |record| self.volume_id(record).into()).into()
     }
 
     /// Returns the kind of a volume.
@@ -403,7 +408,7 @@ impl State {
     pub(crate) fn storage_basis(
         &self,
         deployment: &DeploymentName,
-        chosen: &BTreeSet<&String>,
+        chosen: &BTreeSet<&StorageName>,
         claims: &BTreeSet<ResourceName>,
     ) -> Digest {
         let mut facts = BTreeSet::new();

@@ -2,7 +2,9 @@
 
 use std::{cmp::Reverse, collections::BTreeMap, ops::Bound};
 
-use jaco_model::model::{DeploymentName, NodeId, Replica, ReplicaId, ServiceName, Slot};
+use jaco_model::model::{
+    DeploymentName, NodeId, Replica, ReplicaId, ServiceName, Slot, StorageName,
+};
 
 use crate::state::{Rules, State, is_host_path, view::lowest_replica_id};
 
@@ -15,7 +17,7 @@ pub struct ReplicaVolume {
     /// Path in the container.
     pub path: String,
     /// Name in the engine.
-    pub name: String,
+    pub name: StorageName,
     /// The node that stores it.
     pub node: NodeId,
 }
@@ -23,7 +25,7 @@ pub struct ReplicaVolume {
 impl State {
     /// Returns whether a replica mounts a volume of its node, with or without a name in the compose file.
     #[must_use]
-    pub fn mounts_volume(&self, replica: &Replica, volume: &str) -> bool {
+    pub fn mounts_volume(&self, replica: &Replica, volume: &StorageName) -> bool {
         let named = self.service_of_replica(replica).into_iter().flat_map(|s| &s.schedule.volumes);
         let anonymous = self.volumes_of_replica(&replica.id).map(|mounted| &mounted.name);
         named.chain(anonymous).any(|name| name == volume)
@@ -34,7 +36,7 @@ impl State {
     pub(crate) fn lacks_volume(
         &self,
         replica: &Replica,
-        planned: &BTreeMap<String, NodeId>,
+        planned: &BTreeMap<StorageName, NodeId>,
     ) -> bool {
         let ReplicaId { deployment, service, .. } = &replica.id;
         let Some(next) = self.active_service(deployment, service).map(|s| &s.schedule) else {
@@ -44,14 +46,14 @@ impl State {
         if next.is_global() || next.beside.is_some() {
             return false;
         }
-        let is_elsewhere = |volume: &&String| match self.volume(volume) {
+        let is_elsewhere = |volume: &&StorageName| match self.volume(volume) {
             Some(_) => !self.has_volume_on(volume, replica.node),
             // The directory of a node that has left exists nowhere.
             None if is_host_path(volume) => self.node_of_host_path(volume) != Some(replica.node),
             None => planned.get(*volume).is_some_and(|node| *node != replica.node),
         };
         // The revision that created the container may be gone, but later ones have the same content.
-        let uses = |volume: &String| {
+        let uses = |volume: &StorageName| {
             let services =
                 self.stored_revisions(deployment).filter_map(|r| r.services.get(service));
             let mut same = services.filter(|s| s.container == replica.container);

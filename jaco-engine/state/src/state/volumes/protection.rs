@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use jaco_model::model::{
     AnonymousPolicies, BackupPolicy, BackupRetention, CopyPolicy, DeploymentName, Lineage,
-    ServiceName, VolumeRef,
+    ServiceName, StorageName, VolumeRef,
 };
 
 use crate::state::{State, StoredRevision};
@@ -18,13 +18,13 @@ pub(crate) struct VolumeProtection {
     /// The deployment that was applied. Only the rules of a volume's owner count.
     pub(crate) deployment: DeploymentName,
     /// The volume's name.
-    pub(crate) name: String,
+    pub(crate) name: StorageName,
     pub(crate) policy: CopyPolicy,
     /// The services that wrote to it. They group its backups after their deployment is deleted.
     pub(crate) writers: BTreeSet<ServiceName>,
     /// The `name` in the compose file for which it stands, if it had data before that was known.
     /// The volume's own row cannot keep this, because it leaves the cluster with its node.
-    pub(crate) alias: Option<String>,
+    pub(crate) alias: Option<StorageName>,
 }
 
 impl VolumeProtection {
@@ -32,7 +32,7 @@ impl VolumeProtection {
     pub(crate) fn from_revision(
         deployment: &DeploymentName,
         revision: &StoredRevision,
-        name: &str,
+        name: &StorageName,
     ) -> Option<Self> {
         let schedules = || revision.services.values().map(|service| &service.schedule);
         let is_mounted = schedules().any(|schedule| schedule.volumes.iter().any(|v| v == name));
@@ -81,15 +81,15 @@ impl VolumeProtection {
 pub(crate) const ANONYMOUS_PREFIX: &str = "anonymous/";
 
 /// Returns the name of the row for a service's anonymous volumes at one path, or at all others.
-fn name_anonymous_rule(service: &ServiceName, path: Option<&str>) -> String {
-    format!("{ANONYMOUS_PREFIX}{service}/{}", path.unwrap_or_default().trim_end_matches('/'))
+fn name_anonymous_rule(service: &ServiceName, path: Option<&str>) -> StorageName {
+    format!("{ANONYMOUS_PREFIX}{service}/{}", path.unwrap_or_default().trim_end_matches('/')).into()
 }
 
-fn find_policy<'a>(revision: &'a StoredRevision, name: &str) -> Option<&'a CopyPolicy> {
+fn find_policy<'a>(revision: &'a StoredRevision, name: &StorageName) -> Option<&'a CopyPolicy> {
     revision.services.values().find_map(|service| service.schedule.copy_policies.get(name))
 }
 
-fn has_unreadable_policy(revision: &StoredRevision, name: &str) -> bool {
+fn has_unreadable_policy(revision: &StoredRevision, name: &StorageName) -> bool {
     revision.services.values().any(|service| service.schedule.unreadable.includes_policy_of(name))
 }
 
@@ -97,21 +97,24 @@ impl State {
     pub(crate) fn protection(
         &self,
         owner: &DeploymentName,
-        name: &str,
+        name: &StorageName,
     ) -> Option<&VolumeProtection> {
         self.protections.find(&(owner.clone(), name.to_owned())).map(|row| &**row)
     }
 
     /// Returns the name of the volume that stands for a `name` in the compose file of a deployment.
-    pub fn resolve_alias(&self, owner: &DeploymentName, alias: &str) -> Option<&str> {
+    pub fn resolve_alias(
+        &self,
+        owner: &DeploymentName,
+        alias: &StorageName,
+    ) -> Option<&StorageName> {
         let mut rows = self.protections.iter().map(|(_, row)| row);
-        let row =
-            rows.find(|row| row.deployment == *owner && row.alias.as_deref() == Some(alias))?;
+        let row = rows.find(|row| row.deployment == *owner && row.alias.as_ref() == Some(alias))?;
         Some(&row.name)
     }
 
     /// Returns the policy that its owner has set for a volume, without the cluster's defaults.
-    pub fn own_policy(&self, owner: &DeploymentName, name: &str) -> CopyPolicy {
+    pub fn own_policy(&self, owner: &DeploymentName, name: &StorageName) -> CopyPolicy {
         let of_revision = self.active_revision(owner).and_then(|active| find_policy(active, name));
         let Some(row) = self.protection(owner, name) else {
             let policy = of_revision.or_else(|| self.find_anonymous_policy(owner, name));
@@ -129,15 +132,19 @@ impl State {
     }
 
     /// Returns the rules for a volume, if it is an anonymous one and has any.
-    fn find_anonymous_policy(&self, owner: &DeploymentName, name: &str) -> Option<&CopyPolicy> {
+    fn find_anonymous_policy(
+        &self,
+        owner: &DeploymentName,
+        name: &StorageName,
+    ) -> Option<&CopyPolicy> {
         // Most deployments have no such rules, and some have thousands of anonymous volumes.
-        let first = (owner.clone(), ANONYMOUS_PREFIX.to_owned());
+        let first = (owner.clone(), ANONYMOUS_PREFIX.into());
         let (_, rule) = self.protections.range(first..).next()?;
         if rule.deployment != *owner || !rule.name.starts_with(ANONYMOUS_PREFIX) {
             return None;
         }
 
-        let row = self.anonymous_volumes_of(owner).find(|row| row.name == name)?;
+        let row = self.anonymous_volumes_of(owner).find(|row| row.name == *name)?;
         let find = |path| self.protection(owner, &name_anonymous_rule(&row.replica.service, path));
         find(Some(&row.path)).or_else(|| find(None)).map(|rule| &rule.policy)
     }
@@ -152,13 +159,13 @@ impl State {
         &self,
         owner: &DeploymentName,
         revision: &'a StoredRevision,
-    ) -> BTreeSet<&'a str> {
-        let is_overruled = |name: &&String| {
+    ) -> BTreeSet<&'a StorageName> {
+        let is_overruled = |name: &&StorageName| {
             let wanted = find_policy(revision, name).cloned().unwrap_or_default();
             self.protection(owner, name).is_some_and(|row| row.policy != wanted)
         };
         let mounted = revision.services.values().flat_map(|service| &service.schedule.volumes);
-        mounted.filter(is_overruled).map(String::as_str).collect()
+        mounted.filter(is_overruled).collect()
     }
 
     /// Returns the strictest policy of these volumes.

@@ -3,14 +3,14 @@
 //! A restored cluster expects each volume where its backup has it, even if a failover or a restore
 //! has replaced it since. A host that was down then still has the replaced data.
 
-use jaco_model::model::{CopyRole, Lineage, SucceedingBackup, VolumeCopy};
+use jaco_model::model::{CopyRole, Lineage, StorageName, SucceedingBackup, VolumeCopy};
 
 use super::VolumeRecord;
 use crate::state::State;
 
 impl State {
     /// Returns the newest backup of the data that had replaced a volume's.
-    pub fn find_succeeding_backup(&self, name: &str) -> Option<&SucceedingBackup> {
+    pub fn find_succeeding_backup(&self, name: &StorageName) -> Option<&SucceedingBackup> {
         let successor = self.backup_status(name)?.successor.as_deref()?;
         let data = self.find_last_lineage(name)?;
 

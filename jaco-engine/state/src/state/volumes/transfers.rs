@@ -6,7 +6,7 @@ use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         CopyConsistency, CopyRole, DeploymentName, DeploymentPhase, Intent, Mode, NodeId, NodeName,
-        Replica, ServiceDefinition, TransferPhase, VolumeKind, VolumeRef,
+        Replica, ServiceDefinition, StorageName, TransferPhase, VolumeKind, VolumeRef,
     },
 };
 
@@ -63,7 +63,7 @@ impl State {
     }
 
     /// Returns the row of a volume that services use on a node, unless it is being removed.
-    pub fn live_volume(&self, name: &str, node: &NodeName) -> Option<&VolumeRecord> {
+    pub fn live_volume(&self, name: &StorageName, node: &NodeName) -> Option<&VolumeRecord> {
         let record = self.volume_record(name, self.node_named(node)?.id)?;
         (!record.spare && !record.volume.removing).then_some(record)
     }
@@ -381,7 +381,10 @@ pub fn misses_volume(replica: &Replica) -> bool {
 }
 
 /// Removes the constraints that bind a service to the nodes of its relative directories, as far as these `are_moved`.
-pub fn unbind_from_paths(schedule: &mut ServiceDefinition, are_moved: impl Fn(&str) -> bool) {
+pub fn unbind_from_paths(
+    schedule: &mut ServiceDefinition,
+    are_moved: impl Fn(&StorageName) -> bool,
+) {
     let volumes = &schedule.volumes;
     schedule.constraints.retain(|constraint| {
         let node = constraint.strip_prefix("node.hostname == ");

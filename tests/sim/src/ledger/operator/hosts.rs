@@ -131,7 +131,7 @@ impl Operator {
         let is_created_again = self.rng.random_bool(0.5);
         self.note(format_args!("{name} is deleted on {node}, created again: {is_created_again}"));
         if is_created_again {
-            let request = VolumeRequest { name: name.clone(), ..VolumeRequest::default() };
+            let request = VolumeRequest { name: name.to_string(), ..VolumeRequest::default() };
             engine.create_volume(&request).await.expect("an engine in memory creates it");
         }
         self.note_destroyed(&lost);

@@ -21,7 +21,7 @@ impl World {
         let state = self.newest_state();
         let mut missing = Vec::new();
         for record in state.volume_records().filter(|r| r.confirmed && !r.volume.removing) {
-            let name = &record.volume.name;
+            let name = &record.volume.name.to_string();
             let node = state.node(record.volume.node);
             let mut hosts = self.cluster.hosts().iter();
             let host = hosts.find(|host| node.is_some_and(|node| node.name == *host.name()));

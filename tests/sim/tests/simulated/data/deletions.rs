@@ -141,7 +141,7 @@ async fn an_adopted_volume_goes_to_the_trash_and_its_removal_is_repeated() {
 
     refuse_removals(&shop, 4);
     shop.volume("shop/data").remove(&Default::default()).await.unwrap();
-    shop.wait_until("the removal", |state| state.volume("pgdata").is_none()).await;
+    shop.wait_until("the removal", |state| state.volume(&"pgdata".into()).is_none()).await;
     assert_eq!(shop.read_copy(&shop.client().trash().await.unwrap()[0]), "foreign");
 }
 

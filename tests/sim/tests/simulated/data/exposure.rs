@@ -61,7 +61,7 @@ async fn a_backup_that_its_node_could_not_restore_says_so() {
     compose["services"]["db"]["volumes"] = json!(["data:/data", part]);
     shop.apply(&compose, &json!({})).await;
     let read_warning =
-        || shop.site.state().backup_status("jaco_shop_data").unwrap().warning.clone();
+        || shop.site.state().backup_status(&"jaco_shop_data".into()).unwrap().warning.clone();
 
     let node = shop.back_up("shop/data").await.node.unwrap();
     assert_eq!(read_warning(), None);
@@ -155,7 +155,7 @@ async fn a_new_target_makes_every_scheduled_backup_due() {
     }
 
     shop.settle().await;
-    assert_eq!(shop.site.state().backup_status("jaco_shop_data").unwrap().count, 3);
+    assert_eq!(shop.site.state().backup_status(&"jaco_shop_data".into()).unwrap().count, 3);
 }
 
 #[tokio::test(start_paused = true)]
@@ -248,7 +248,8 @@ async fn scheduled_backups_that_are_deleted_on_their_node_are_taken_again() {
     let first = shop.list_backups("shop/data").await.pop().unwrap();
     fs::remove_dir_all(&first.repository).unwrap();
 
-    let is_repeated = |state: &State| state.backup_status("jaco_shop_data").unwrap().count > 1;
+    let is_repeated =
+        |state: &State| state.backup_status(&"jaco_shop_data".into()).unwrap().count > 1;
     shop.wait_until("another backup", is_repeated).await;
     assert_eq!(shop.list_backups("shop/data").await.len(), 1);
     assert_eq!(list_gaps(&shop).await, [""; 0]);

@@ -199,7 +199,7 @@ async fn a_namesake_is_noticed_although_its_node_failed_right_after_an_installat
         shop.site.switch_on(host).await;
 
         shop.wait_until(&format!("missing data after the {kind}"), |state| {
-            state.used_volume("jaco_shop_data").is_some_and(|record| !record.has_data())
+            state.used_volume(&"jaco_shop_data".into()).is_some_and(|record| !record.has_data())
         })
         .await;
     }
@@ -220,7 +220,7 @@ async fn with_reported_namesake() -> Shop {
     replace_with_namesake(&shop, host).await;
     begin_update(&shop, compose, &volumes).await;
     shop.wait_until("the examination", |state| {
-        state.used_volume("jaco_shop_data").is_some_and(|record| !record.has_data())
+        state.used_volume(&"jaco_shop_data".into()).is_some_and(|record| !record.has_data())
     })
     .await;
     shop

@@ -227,7 +227,8 @@ impl Shop {
 
     /// Returns what a copy has of its first volume, or an empty string.
     fn read_copy(&self, copy: &VolumeCopy) -> String {
-        let directory = self.site.locate_copy(&copy.node, &copy.id).join(&copy.volumes[0].name);
+        let directory =
+            self.site.locate_copy(&copy.node, &copy.id).join(copy.volumes[0].name.as_str());
         fs::read_to_string(directory.join("file")).unwrap_or_default()
     }
 

@@ -57,7 +57,8 @@ async fn the_refusal_of_a_copy_that_lacks_an_added_volume_shows_the_way_out() {
     let copy = shop.find_copy_with("row").await;
     let node = shop.node_of("shop/data");
     shop.try_apply("shop", &database(&["data", "wal"]), &hourly, &[]).await.unwrap();
-    shop.wait_until("the new volume", |state| state.volume("jaco_shop_wal").is_some()).await;
+    shop.wait_until("the new volume", |state| state.volume(&"jaco_shop_wal".into()).is_some())
+        .await;
     shop.lose(&node).await;
 
     let data = shop.volume("shop/data");

@@ -58,7 +58,7 @@ async fn a_spare_does_not_keep_a_service_from_the_data_of_its_returned_host() {
     shop.back_up("shop/data").await;
     shop.lose(&host_name(2)).await;
     shop.give_up(&host_name(2)).await;
-    shop.wait_until("the wait", |state| state.volume("jaco_shop_data").is_some()).await;
+    shop.wait_until("the wait", |state| state.volume(&"jaco_shop_data".into()).is_some()).await;
 
     shop.join(&host_name(2)).await;
     shop.settle().await;

@@ -163,7 +163,8 @@ async fn the_place_of_lost_data_is_not_listed_as_a_volume_in_use() {
     let node = shop.node_of("shop/data");
     shop.lose(&node).await;
     shop.give_up(&node).await;
-    shop.wait_until("the placeholder", |state| state.volume("jaco_shop_data").is_some()).await;
+    shop.wait_until("the placeholder", |state| state.volume(&"jaco_shop_data".into()).is_some())
+        .await;
 
     let volumes = shop.client().volume_details(false).await.unwrap();
 

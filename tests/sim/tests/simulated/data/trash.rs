@@ -213,7 +213,8 @@ async fn a_deletion_leaves_the_volume_of_a_host_that_joins_while_it_waits() {
     shop.lose(&host_name(2)).await;
     shop.client().delete(&name("shop"), true).await.unwrap();
     shop.site.join(1).await.unwrap();
-    shop.wait_until("the found volume", |state| state.volume("jaco_shop_data").is_some()).await;
+    shop.wait_until("the found volume", |state| state.volume(&"jaco_shop_data".into()).is_some())
+        .await;
 
     shop.site.switch_on(2).await;
     shop.wait_until("the deletion", |state| state.deployment(&name("shop")).is_none()).await;

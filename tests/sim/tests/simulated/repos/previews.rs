@@ -20,7 +20,7 @@ fn locate_order(git: &RepoSite, deployment: &str) -> std::path::PathBuf {
     let name = named(deployment);
     let volume = state.volumes_of(&name).next().unwrap();
     let host = git.site.find_host(&state.node_name(volume.node));
-    git.site.locate_host(host).join(&volume.name).join("order")
+    git.site.locate_host(host).join(volume.name.as_str()).join("order")
 }
 
 #[tokio::test(start_paused = true)]

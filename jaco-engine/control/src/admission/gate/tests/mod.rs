@@ -53,7 +53,7 @@ fn set_file(world: &mut World, id: &str, deployments: &[&str]) {
 /// Records a volume of `a-app` that people know as `a-app/data`.
 fn record_volume(world: &mut World, volume: &str) {
     let node = world.node_id("a");
-    let mut record = VolumeRecord::new(volume, node, &name("a-app"), false);
+    let mut record = VolumeRecord::new(&volume.into(), node, &name("a-app"), false);
     record.key = "data".to_owned();
     let confirmed = BTreeMap::new();
     let records = RecordVolumes { node, found: vec![record], confirmed, is_inventory: false };

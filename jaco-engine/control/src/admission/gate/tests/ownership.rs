@@ -22,7 +22,7 @@ fn take_inventory(world: &World, found: &[(&str, VolumeCreator)]) -> StorageFact
     let mut inventory = NodeInventory::default();
     for (volume, creator) in found {
         let found = FoundVolume { creator: creator.clone(), ..FoundVolume::default() };
-        inventory.volumes.insert((*volume).to_owned(), found);
+        inventory.volumes.insert((*volume).into(), found);
     }
     let inventories = Some([(world.node_id("a"), inventory)].into());
     StorageFacts { inventories, ..StorageFacts::default() }
@@ -46,7 +46,11 @@ fn a_volume_without_a_row_belongs_to_whoever_has_labelled_or_declared_it() {
         ("declared", Owner::Deployment(name("a-app"))),
         ("unused", Owner::Nobody),
     ] {
-        assert_eq!(owners.find_for_volume(volume, &name("b-app"), false), owner, "{volume}");
+        assert_eq!(
+            owners.find_for_volume(&volume.into(), &name("b-app"), false),
+            owner,
+            "{volume}"
+        );
     }
 }
 
@@ -61,7 +65,8 @@ fn a_volume_that_two_deployments_declare_is_not_the_callers_alone() {
     }
 
     let facts = take_inventory(&world, &[]);
-    let owner = Owners::new(world.state(), &facts).find_for_volume("common", &name("b-app"), false);
+    let owner =
+        Owners::new(world.state(), &facts).find_for_volume(&"common".into(), &name("b-app"), false);
     assert_eq!(owner, Owner::Deployment(name("a-app")));
 }
 
@@ -75,7 +80,7 @@ fn an_external_volume_and_an_unknown_file_are_not_the_callers() {
     let facts = StorageFacts { sent_files: Some([sent].into()), ..take_inventory(&world, &[]) };
     let find = |resource| Owners::new(world.state(), &facts).find(&resource, &document);
 
-    let volume = |name: &str| Resource::Volume { name: name.to_owned(), writes: true };
+    let volume = |name: &str| Resource::Volume { name: name.to_owned().into(), writes: true };
     assert_eq!((find(volume("pgdata")), find(volume("other"))), (Owner::Host, Owner::Nobody));
     assert_eq!(find(Resource::SentFile(sent)), Owner::Nobody);
     assert_eq!(find(Resource::SentFile(unknown)), Owner::Sender);
@@ -98,8 +103,8 @@ fn a_shared_wildcard_shares_the_domains_directly_below_it() {
 #[test]
 fn a_team_adopts_a_volume_of_the_host_only_once_it_is_shared() {
     let mut world = world(&["a"]);
-    let adopt = |world: &World, who: &Principal, volume, adopted| {
-        let record = VolumeRecord::new(volume, world.node_id("a"), &name("b-app"), false);
+    let adopt = |world: &World, who: &Principal, volume: &str, adopted| {
+        let record = VolumeRecord::new(&volume.into(), world.node_id("a"), &name("b-app"), false);
         let volumes = vec![VolumeRecord { adopted, ..record }];
         let command = Command::AdoptVolumes(AdoptVolumes { volumes });
         permit_command(world.state(), who, &Keyring::ephemeral(), &command).is_ok()
@@ -122,7 +127,7 @@ fn a_read_only_mount_uses_a_volume_without_writing_to_it() {
     let writes = |mount: &str| {
         let compose = format!("services: {{web: {{image: nginx, volumes: ['{mount}']}}}}");
         let document = read_document(&format!("{compose}\nvolumes: {{data: {{name: rows}}}}"));
-        let written = Resource::Volume { name: "rows".to_owned(), writes: true };
+        let written = Resource::Volume { name: "rows".into(), writes: true };
         list_resources(world.state(), &document).contains_key(&written)
     };
 
@@ -135,6 +140,6 @@ fn a_volume_can_be_shared_under_the_name_that_people_know() {
     record_volume(&mut world, "pgdata");
     share(&mut world, "volume:a-app/data");
 
-    let volume = Resource::Volume { name: "pgdata".to_owned(), writes: true };
+    let volume = Resource::Volume { name: "pgdata".into(), writes: true };
     assert!(Owners::new(world.state(), &StorageFacts::default()).is_shared(&volume));
 }

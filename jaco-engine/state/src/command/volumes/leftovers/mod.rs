@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use jaco_model::model::{CopyRole, DeletionCause, NodeId, VolumeCopy};
+use jaco_model::model::{CopyRole, DeletionCause, NodeId, StorageName, VolumeCopy};
 
 use super::trash::{move_to_trash, trash_copies_instead};
 use crate::state::{Rules, Transaction, VolumeRecord};
@@ -11,7 +11,11 @@ use crate::state::{Rules, Transaction, VolumeRecord};
 pub(in crate::command) const RETENTION_TIME: Duration = Duration::from_hours(7 * 24);
 
 /// Removes the row of a volume. Its data was deleted if the row says so, and is otherwise given up.
-pub(in crate::command) fn remove_volume(tx: &mut Transaction<'_>, name: &str, node: NodeId) {
+pub(in crate::command) fn remove_volume(
+    tx: &mut Transaction<'_>,
+    name: &StorageName,
+    node: NodeId,
+) {
     let Some(old) = tx.remove_volume_row(name, node) else { return };
     tx.tidy_protection(&old.volume.deployment);
     if old.spare {
@@ -33,7 +37,7 @@ pub(in crate::command) fn remove_volume(tx: &mut Transaction<'_>, name: &str, no
     }
 }
 
-fn list_lasting_copies(tx: &Transaction<'_>, name: &str) -> Vec<VolumeCopy> {
+fn list_lasting_copies(tx: &Transaction<'_>, name: &StorageName) -> Vec<VolumeCopy> {
     tx.select_copies(|copy| copy.is_listed() && copy.find_volume(name).is_some())
 }
 
@@ -115,7 +119,11 @@ pub(super) enum FormerData {
 }
 
 /// Ends the standing copies of the data that a volume no longer has.
-pub(super) fn detach_standing_copies(tx: &mut Transaction<'_>, name: &str, former: FormerData) {
+pub(super) fn detach_standing_copies(
+    tx: &mut Transaction<'_>,
+    name: &StorageName,
+    former: FormerData,
+) {
     let state = tx.view();
     if !state.follows(Rules::V0_1_3) {
         return;

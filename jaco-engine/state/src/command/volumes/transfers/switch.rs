@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use jaco_model::model::{
     DeletionCause, Intent, MainContainerRef, NodeId, NodeName, NodeStatus, Observation, Replica,
-    Volume, VolumeRef,
+    StorageName, Volume, VolumeRef,
 };
 
 use super::{backups, copies, reject};
@@ -161,7 +161,11 @@ fn relocate(record: &VolumeRecord, transfer: &Transfer, node: NodeId) -> VolumeR
 }
 
 /// Says whether the data that a transfer replaces in a volume stays at hand.
-pub(super) fn judge_former_data(state: &State, transfer: &Transfer, name: &str) -> FormerData {
+pub(super) fn judge_former_data(
+    state: &State,
+    transfer: &Transfer,
+    name: &StorageName,
+) -> FormerData {
     let is_present = state.used_volume(name).is_some_and(VolumeRecord::has_data);
     if is_present && !transfer.operation.has_lost_source() {
         FormerData::Kept

@@ -6,10 +6,10 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_model::{
-    convert::{InvalidMessage, parse},
+    convert::{InvalidMessage, convert_all, parse},
     model::{
         AuditType, CopyId, CopyRole, DeletionCause, DeploymentName, Digest, Identity, NodeId,
-        NodeName, Volume, VolumeCopy, VolumeRef,
+        NodeName, StorageName, Volume, VolumeCopy, VolumeRef,
     },
     pb,
 };
@@ -28,7 +28,7 @@ pub struct RecordTrash {
     /// The copy that the rows of the volumes name.
     pub id: CopyId,
     /// The names of the volumes that had a directory to move.
-    pub moved: Vec<String>,
+    pub moved: Vec<StorageName>,
 }
 
 /// Deletes the trash of volumes, and lets those that are being deleted skip it.
@@ -156,7 +156,7 @@ impl PurgeVolumes {
     /// Returns whether it names a volume on a node.
     #[must_use]
     pub fn selects(&self, volume: &VolumeRef, node: &NodeName) -> bool {
-        let is_named = |name: &String| volume.id == name.as_str() || *name == volume.name;
+        let is_named = |name: &String| volume.id == name.as_str() || volume.name == name.as_str();
         volume.deployment == self.deployment
             && self.volume.as_ref().is_none_or(is_named)
             && self.node.as_ref().is_none_or(|selected| selected == node)
@@ -214,10 +214,14 @@ impl PurgeVolumes {
 impl Row for RecordTrash {
     type Message = pb::RecordTrash;
     fn write(&self) -> pb::RecordTrash {
-        pb::RecordTrash { node: self.node.0, id: self.id.to_string(), moved: self.moved.clone() }
+        pb::RecordTrash {
+            node: self.node.0,
+            id: self.id.to_string(),
+            moved: convert_all(self.moved.clone()),
+        }
     }
     fn read(m: pb::RecordTrash) -> Result<Self, InvalidMessage> {
-        Ok(Self { node: NodeId(m.node), id: m.id.into(), moved: m.moved })
+        Ok(Self { node: NodeId(m.node), id: m.id.into(), moved: convert_all(m.moved) })
     }
 }
 

@@ -3,8 +3,8 @@
 use std::iter;
 
 use jaco_model::model::{
-    CopyConsistency, CopyId, CopyRole, DeletionCause, Lineage, NodeId, NodeName, TransferPhase,
-    VolumeCopy, VolumeRef,
+    CopyConsistency, CopyId, CopyRole, DeletionCause, Lineage, NodeId, NodeName, StorageName,
+    TransferPhase, VolumeCopy, VolumeRef,
 };
 
 use super::VolumeRecord;
@@ -144,7 +144,7 @@ impl State {
 
     /// Returns the newest copy of the data that a volume had last. What a restore, a rollback or a
     /// failover has replaced may be newer, but must not come back unless a person names it.
-    pub fn find_promotable_copy(&self, name: &str) -> Option<&VolumeCopy> {
+    pub fn find_promotable_copy(&self, name: &StorageName) -> Option<&VolumeCopy> {
         let last = self.find_last_lineage(name);
         let has_last_data = |copy: &&VolumeCopy| match &last {
             Some(last) => self.continues_lineage(name, &copy.lineages.of(name), last),
@@ -155,7 +155,7 @@ impl State {
 
     /// Returns the lineage that a volume has, or had last. It is unknown if hosts have brought all
     /// its copies from another cluster.
-    pub(crate) fn find_last_lineage(&self, name: &str) -> Option<Lineage> {
+    pub(crate) fn find_last_lineage(&self, name: &StorageName) -> Option<Lineage> {
         if self.is_awaited_volume(name) {
             return self.backup_status(name)?.lineage.clone();
         }
@@ -169,7 +169,12 @@ impl State {
 
     /// Returns whether some data of a volume is `ancestor`, or descends from it. A restored cluster
     /// knows the lineages that have begun since its backup only from the copies that it finds.
-    pub(super) fn continues_lineage(&self, name: &str, data: &Lineage, ancestor: &Lineage) -> bool {
+    pub(super) fn continues_lineage(
+        &self,
+        name: &StorageName,
+        data: &Lineage,
+        ancestor: &Lineage,
+    ) -> bool {
         let known = Vec::from_iter(self.copies().filter_map(|other| other.lineages.0.get(name)));
         let find_parent = |child: &&Lineage| {
             known.iter().copied().find(|other| child.parent.as_ref() == Some(&other.id))

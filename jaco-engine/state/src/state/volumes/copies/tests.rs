@@ -12,21 +12,21 @@ const DATA: &str = "jaco_shop_data";
 fn put_copy(rows: &mut VolumeRows, id: &str, lineage: &Lineage, taken_at: Timestamp) {
     rows.put_copy(id, Previous, &["data"], None);
     rows.edit_copy(id, |copy| {
-        copy.lineages.0.insert(DATA.to_owned(), lineage.clone());
+        copy.lineages.0.insert(DATA.into(), lineage.clone());
         copy.taken_at = Some(taken_at);
     });
 }
 
 fn find_promotable(rows: &VolumeRows) -> Option<&str> {
-    rows.state.find_promotable_copy(DATA).map(|copy| copy.id.as_str())
+    rows.state.find_promotable_copy(&DATA.into()).map(|copy| copy.id.as_str())
 }
 
 #[test]
 fn a_restored_cluster_promotes_the_data_that_has_followed_its_backup() {
-    let known = Lineage::inherited(DATA).fork("known", SOON, None);
+    let known = Lineage::inherited(&DATA.into()).fork("known", SOON, None);
     let child = known.fork("child", SOON, None);
     let grandchild = child.fork("grandchild", SOON, None);
-    let sibling = Lineage::inherited(DATA).fork("sibling", SOON, None);
+    let sibling = Lineage::inherited(&DATA.into()).fork("sibling", SOON, None);
     let mut rows = VolumeRows::new();
     rows.change(|tx| {
         tx.update_backup_status(&volume("data"), |status| {

@@ -40,8 +40,8 @@ fn a_copy_on_the_node_of_its_volume_is_reported_until_a_successor_protects_it() 
 #[test]
 fn a_spare_that_has_succeeded_the_data_of_a_restored_cluster_is_reported() {
     let mut rows = with_database();
-    let used = VolumeRecord::clone(rows.state.used_volume("jaco_shop_data").unwrap());
-    let mut spare = VolumeRecord::new("jaco_shop_data", NodeId(2), &name("shop"), false);
+    let used = VolumeRecord::clone(rows.state.used_volume(&"jaco_shop_data".into()).unwrap());
+    let mut spare = VolumeRecord::new(&"jaco_shop_data".into(), NodeId(2), &name("shop"), false);
     spare.lineage = Some(used.data_lineage().fork("failover", NOW, None));
     spare.confirmed = true;
     spare.spare = true;

@@ -46,7 +46,7 @@ const RELEASED: &[(&str, TransferKind, Edit)] = &[
         flat.strip_components = NonZeroU32::new(2);
     }),
     ("a finished backup", Backup, |flat| {
-        flat.archived = vec![volume("data").name];
+        flat.archived = vec![volume("data").name.into()];
         flat.is_manual = true;
         flat.backup = Some(Box::default());
     }),
