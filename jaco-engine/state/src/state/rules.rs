@@ -1,4 +1,4 @@
-//! Decides which release's rules are in force: those of the member with the lowest version.
+//! Decides which release's rules apply. The member with the lowest version determines that.
 //!
 //! Every member must compute the same state from an entry of the log, whichever version applies
 //! it. A release that changes what a command does therefore keeps the earlier behaviour for the
@@ -67,7 +67,7 @@ impl State {
         self.members().map(|node| Rules::from_node(node)).min().unwrap_or(Rules::CURRENT)
     }
 
-    /// Returns whether these rules, or later ones, are in force.
+    /// Returns whether these rules, or later ones, apply.
     #[must_use]
     pub fn follows(&self, rules: Rules) -> bool {
         self.members().all(|node| Rules::from_node(node) >= rules)
