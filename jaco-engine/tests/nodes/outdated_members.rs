@@ -86,6 +86,7 @@ async fn a_cluster_with_an_outdated_member_serves_but_accepts_no_changes() {
         let error = refusal(host.client().set_setting("revision_retention", "7").await);
         assert!(error.message.contains("but b runs 0.1.4"), "{error}");
         assert!(error.details["hint"].contains("`jaco cluster upgrade finish`"), "{error:?}");
+        assert_eq!(refusal(host.client().trash().await).code, ErrorCode::VersionMismatch);
     }
     let client = hosts[0].client();
     wait_until_running(&client, 2).await;

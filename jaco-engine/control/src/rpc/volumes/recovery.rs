@@ -6,7 +6,10 @@ use jaco_model::{
     model::{DeletionCause, DeploymentName, Principal, VolumeBackup},
     pb::{self, volume_recovery_server::VolumeRecovery, volume_transfers_server::VolumeTransfers},
 };
-use jaco_state::command::{Command, Outcome, PurgeVolumes};
+use jaco_state::{
+    command::{Command, Outcome, PurgeVolumes},
+    version_gate::OutdatedMembers,
+};
 use tonic::{Request, Response, Status};
 
 use super::{backups, find_optional, submit_for_nodes, transfers::TransferService};
@@ -30,6 +33,10 @@ impl VolumeRecovery for TransferService {
     ) -> Result<Response<pb::ListTrashResponse>, Status> {
         let who = caller(&request)?;
         let (_, state) = self.0.state()?;
+        // Clients ask this before a deletion, which another node may then carry out without a trash.
+        if let Some(members) = OutdatedMembers::find(&state) {
+            return Err(ApiError::from(members).into());
+        }
 
         let trash = admission::list_trash(&state, &who).into_iter();
         let copies = trash.map(|copy| copy.clone().into()).collect();
