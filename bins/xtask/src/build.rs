@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// Time for [`BuildKind::Shipped`] in an empty build directory on two cores.
-const FIRST_SHIPPED_BUILD_MINUTES: u32 = 30;
+const FIRST_SHIPPED_BUILD_MINUTES: u32 = 19;
 
 /// The ways to build `jaco` and `jacod`.
 #[derive(Clone, Copy, PartialEq, Eq)]

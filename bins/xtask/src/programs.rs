@@ -29,7 +29,7 @@ const JACO_TARGETS: &[&str] =
     &["--workspace", "--bin=jaco", "--bin=jacod", "--example=reverse_proxy"];
 
 /// Time for [`build`] in an empty build directory on two cores.
-const FIRST_BUILD_MINUTES: u32 = 17;
+const FIRST_BUILD_MINUTES: u32 = 15;
 
 /// Builds everything that the tests need.
 pub(crate) fn build() -> Result<()> {

@@ -39,8 +39,8 @@ impl Tier {
     pub(super) fn describe_duration(self) -> String {
         let (first_minutes, later_minutes) = match self {
             Self::Quick => (20, 3),
-            Self::Standard => (60, 20),
-            Self::All => (150, 120),
+            Self::Standard => (34, 17),
+            Self::All => (135, 120),
         };
         format!(
             "On two cores, these tests take about {first_minutes} minutes with the first build, \
