@@ -340,8 +340,8 @@ impl CopyDraft {
             };
             match role {
                 HookRole::Copy(point) => point.add(hook.clone(), labels),
-                HookRole::Dump => BackupPolicy::set_dump(&name, hook, labels),
-                HookRole::Load => BackupPolicy::set_load(&name, hook, labels),
+                HookRole::Dump => BackupPolicy::set_dump(name, hook, labels),
+                HookRole::Load => BackupPolicy::set_load(name, hook, labels),
             }
         }
     }

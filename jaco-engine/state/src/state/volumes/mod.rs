@@ -280,7 +280,7 @@ impl State {
     /// Returns the id of the volume with this name, or the name if it has no row.
     pub fn describe_volume(&self, name: &StorageName) -> String {
         let record = self.volume_records_named(name).min_by_key(|record| record.spare);
-        record.map_or_else(|| name.to_string(), |record| self.volume_id(record).into()).into()
+        record.map_or_else(|| name.to_string(), |record| self.volume_id(record).into())
     }
 
     /// Returns the kind of a volume.

@@ -392,6 +392,6 @@ pub fn unbind_from_paths(
             .iter()
             .filter(|name| name.split_once(':').is_some_and(|(prefix, _)| Some(prefix) == node))
             .peekable();
-        paths.peek().is_none() || !paths.all(|name| are_moved(name))
+        paths.peek().is_none() || !paths.all(&are_moved)
     });
 }

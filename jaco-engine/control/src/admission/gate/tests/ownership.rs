@@ -80,7 +80,7 @@ fn an_external_volume_and_an_unknown_file_are_not_the_callers() {
     let facts = StorageFacts { sent_files: Some([sent].into()), ..take_inventory(&world, &[]) };
     let find = |resource| Owners::new(world.state(), &facts).find(&resource, &document);
 
-    let volume = |name: &str| Resource::Volume { name: name.to_owned().into(), writes: true };
+    let volume = |name: &str| Resource::Volume { name: name.to_owned(), writes: true };
     assert_eq!((find(volume("pgdata")), find(volume("other"))), (Owner::Host, Owner::Nobody));
     assert_eq!(find(Resource::SentFile(sent)), Owner::Nobody);
     assert_eq!(find(Resource::SentFile(unknown)), Owner::Sender);
