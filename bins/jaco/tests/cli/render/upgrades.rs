@@ -42,6 +42,18 @@ fn next_versions(fake: &FakeCluster, versions: &[&str]) {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_finished_upgrade_cannot_be_aborted() {
+    let fake = three();
+    next_versions(&fake, &[HELD; 3]);
+    jaco(&fake, &["cluster", "upgrade", "--url", URL]).await;
+
+    let text = jaco(&fake, &["cluster", "upgrade", "abort"]).await;
+    assert!(text.contains("there is nothing to abort"), "{text}");
+    let status = jaco(&fake, &["cluster", "upgrade", "status"]).await;
+    assert!(!status.contains("aborted"), "{status}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_cluster_is_upgraded_and_returns_to_the_version_before() {
     let fake = three();
     next_versions(&fake, &[HELD; 3]);

@@ -127,6 +127,7 @@ pub async fn run(args: UpgradeArgs, client: &Client, out: &mut Output) -> Result
             Ok(())
         }
         Some(UpgradeCommand::Abort) => {
+            require_open_upgrade(client).await?;
             // This stays until the next upgrade, so that no other command continues this one.
             set_mode(UpgradeMode::Aborted, client).await?;
             ClusterUpgrade::new(client, UpgradeGoal::VersionBefore).run(out).await?;
@@ -158,6 +159,32 @@ async fn upgrade(
         return Ok(());
     }
     finish(client, out).await
+}
+
+/// Fails if no upgrade is under way, because then no node can be rolled back.
+async fn require_open_upgrade(client: &Client) -> Result<(), Error> {
+    let nodes = observe_nodes(client).await?;
+    let upgrades = || nodes.iter().map(|node| &node.upgrade);
+    let versions: BTreeSet<_> = upgrades().map(|upgrade| &upgrade.version.version).collect();
+    let is_open = upgrades().any(|upgrade| {
+        let is_running = upgrade.last.as_ref().is_some_and(|last| last.finished_at.is_none());
+        let may_hide_one = upgrade.not_ready.is_some();
+        is_running
+            || may_hide_one
+            || upgrade.version.held.is_some()
+            || upgrade.mode != UpgradeMode::Normal
+    });
+    if is_open || versions.len() > 1 {
+        return Ok(());
+    }
+
+    Err(Error::Host {
+        message: "no upgrade is under way, so there is nothing to abort".to_owned(),
+        reasons: Vec::new(),
+        hint: "`jaco self-upgrade --back` returns a host to its previous version, if that can \
+               still read its data"
+            .to_owned(),
+    })
 }
 
 /// Returns the release of the newest upgrade of a node.
