@@ -4,20 +4,29 @@ use std::{
     io::Write as _,
     panic,
     process::ExitCode,
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
 use clap::Parser;
+use jaco_model::sync::LockExt as _;
 use jaco_sim::{
     Options, entropy,
+    mix::Feature,
+    pairs::{self, PairTable},
     runner::{RunKind, SeedPlan, SeedResult, lower_priority, run_all},
     sabotage::Sabotage,
 };
+use strum::VariantArray as _;
 
 static HAS_PANICKED: AtomicBool = AtomicBool::new(false);
 
 /// Simulates clusters from seeds and reports violated invariants.
+///
+/// Each seed mixes several workloads. A preset, such as --ledger, runs one of them alone.
 #[derive(Parser)]
 #[command(name = "jaco-sim")]
 struct Arguments {
@@ -45,6 +54,12 @@ struct Arguments {
     /// Prints the logs of the nodes with this filter, as in RUST_LOG; needs --seed.
     #[arg(long, requires = "seed")]
     log: Option<String>,
+    /// Prints in how many seeds each workload has met each fault.
+    #[arg(long)]
+    pairs: bool,
+    /// Runs deployments of all kinds under overlapping operations and faults.
+    #[arg(long, group = "kind")]
+    services: bool,
     /// Runs an operator on volumes with contents, and keeps a ledger of them.
     #[arg(long, group = "kind")]
     ledger: bool,
@@ -63,37 +78,37 @@ struct Arguments {
     /// Runs an operator who updates images, and undoes the updates that damage the data.
     #[arg(long, group = "kind")]
     updates: bool,
-    /// Breaks an invariant on purpose.
-    #[arg(long, value_enum, group = "kind")]
+    /// Breaks an invariant on purpose; needs --services.
+    #[arg(long, value_enum, requires = "services")]
     sabotage: Option<Sabotage>,
-    /// Runs the seeds for each kind of run in turn. The kinds share --minutes.
+    /// Runs the seeds mixed, and then with each preset. They share --minutes.
     #[arg(long, group = "kind", conflicts_with = "seed")]
     all_kinds: bool,
 }
 
 impl Arguments {
     fn kind(&self) -> RunKind {
-        if self.failover {
-            RunKind::Failover
-        } else if self.edge {
-            RunKind::Edge
-        } else if self.updates {
-            RunKind::Updates
-        } else if self.repos {
-            RunKind::Repos
-        } else if self.reports {
-            RunKind::Reports
-        } else if self.ledger {
-            RunKind::Ledger
-        } else {
-            RunKind::Faults(self.sabotage)
-        }
+        let presets = [
+            (self.services, Feature::Services),
+            (self.ledger, Feature::Ledger),
+            (self.failover, Feature::Failover),
+            (self.reports, Feature::Reports),
+            (self.edge, Feature::Edge),
+            (self.repos, Feature::Repos),
+            (self.updates, Feature::Updates),
+        ];
+        let preset =
+            presets.into_iter().find_map(|(is_chosen, preset)| is_chosen.then_some(preset));
+        RunKind { preset, sabotage: self.sabotage, tells_pairs: self.pairs }
     }
 }
 
 /// Returns the command that prints the events of a seed.
 fn describe_repetition(kind: RunKind, seed: u64) -> String {
-    let options = kind.to_arguments().into_iter().map(|option| format!(" {option}"));
+    let options = RunKind { tells_pairs: false, ..kind }
+        .to_arguments()
+        .into_iter()
+        .map(|option| format!(" {option}"));
     format!("cargo run -p jaco-sim -- --seed {seed} --trace{}", String::from_iter(options))
 }
 
@@ -123,34 +138,25 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
     if arguments.sabotage.is_none() {
         record_panics();
     }
-    let options = Options { seed, trace: arguments.trace, sabotage: arguments.sabotage };
-    let run = std::thread::Builder::new().name("simulation".to_owned()).stack_size(8 << 20);
     let kind = arguments.kind();
-    let simulate = move || match kind {
-        RunKind::Faults(_) => jaco_sim::run(options),
-        RunKind::Ledger => Ok(jaco_sim::ledger::run(options)),
-        RunKind::Failover => Ok(jaco_sim::failover::run(options)),
-        RunKind::Reports => Ok(jaco_sim::reports::run(options)),
-        RunKind::Repos => Ok(jaco_sim::repos::run(options)),
-        RunKind::Updates => Ok(jaco_sim::updates::run(options)),
-        RunKind::Edge => Ok(jaco_sim::edge::run(options)),
+    let options =
+        Options { seed, preset: kind.preset, trace: arguments.trace, sabotage: kind.sabotage };
+    let thread = std::thread::Builder::new().name("simulation".to_owned()).stack_size(8 << 20);
+    let run = thread.spawn(move || jaco_sim::run(options)).map(std::thread::JoinHandle::join);
+    let Ok(Ok(report)) = run else {
+        say(&format!(
+            "seed {seed}: the simulation panicked\nagain: {}",
+            describe_repetition(kind, seed)
+        ));
+        return ExitCode::FAILURE;
     };
-    let run = run.spawn(simulate).map(std::thread::JoinHandle::join);
-    let report = match run {
-        Ok(Ok(Ok(report))) => report,
-        Ok(Ok(Err(error))) => {
-            say(&format!("seed {seed}: the run broke: {error:?}"));
-            return ExitCode::FAILURE;
-        }
-        Ok(Err(_)) | Err(_) => {
-            say(&format!("seed {seed}: a part of the cluster panicked"));
-            return ExitCode::FAILURE;
-        }
-    };
+    if kind.tells_pairs {
+        say(&pairs::write_line(&report.pairs));
+    }
+
     let hash = report.trace.hash();
     let lines = report.trace.lines();
     let ended = report.ended.as_secs_f64();
-    let took = report.converged.as_secs_f64();
     match report.violation {
         None if HAS_PANICKED.load(Ordering::Relaxed) => {
             let command = describe_repetition(kind, seed);
@@ -159,8 +165,7 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
         }
         None => {
             say(&format!(
-                "seed {seed}: ok, {} entries, {ended:.1} s, converged in {took:.1} s, \
-                 trace {hash:016x} of {lines}",
+                "seed {seed}: ok, {} entries, {ended:.1} s, trace {hash:016x} of {lines}",
                 report.entries
             ));
             ExitCode::SUCCESS
@@ -209,9 +214,13 @@ fn many(arguments: &Arguments) -> ExitCode {
         }
     };
 
-    let kinds: &[RunKind] = if arguments.all_kinds { &RunKind::ALL } else { &[arguments.kind()] };
+    let mut kinds = vec![arguments.kind()];
+    if arguments.all_kinds {
+        let with_preset = |preset: &Feature| RunKind { preset: Some(*preset), ..arguments.kind() };
+        kinds.extend(Feature::VARIANTS.iter().map(with_preset));
+    }
     let mut code = ExitCode::SUCCESS;
-    for &kind in kinds {
+    for &kind in &kinds {
         let plan = SeedPlan {
             program: program.clone(),
             first,
@@ -234,12 +243,16 @@ fn many(arguments: &Arguments) -> ExitCode {
 /// Runs seeds of one kind, and returns whether all have succeeded.
 fn run_plan(plan: &SeedPlan) -> bool {
     let began = std::time::Instant::now();
-    let on_result = |ran: &SeedResult| say(ran.output.trim_end());
+    let pairs = Mutex::new(PairTable::default());
+    let on_result = |ran: &SeedResult| say(&pairs.lock_anyway().count(&ran.output).join("\n"));
     match run_all(plan, on_result) {
         Ok(summary) => {
             let ran = summary.ran;
             let failed = summary.failed.len();
             let took = began.elapsed().as_secs_f64();
+            if plan.kind.tells_pairs {
+                say(&pairs.lock_anyway().to_string());
+            }
             say(&format!("{ran} seeds in {took:.1} s, {failed} failed"));
             for ran in &summary.failed {
                 say(&format!("failed: {}", describe_repetition(plan.kind, ran.seed)));

@@ -1,31 +1,31 @@
-//! Runs one seed: forms a cluster, applies operations and faults, removes the faults, and waits until the
-//! cluster has converged.
+//! Runs one seed: forms a cluster, sets its workloads up, and takes them through their rounds.
 
-use std::{path::Path, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
-use jaco_model::model::Timestamp;
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
 
 use crate::{
-    invariants::{Invariants, Violation},
+    fault::{Fault, FaultKind},
+    invariants::{Checked, Invariants, Violation},
+    mix::{Feature, Mix},
     sabotage::Sabotage,
-    scenario::{Event, Scenario},
+    scenario::span,
+    site::VolumeSupport,
     trace::Trace,
-    world::{World, WorldError, manifest::PERIOD},
+    workloads::{
+        Workload, begin_round, data::DataWorkload, edge::EdgeWorkload, end_round,
+        failover::FailoverWorkload, has_outlived, reports::ReportsWorkload, repos::RepoWorkload,
+        services::ServiceWorkload, strike, updates::UpdateWorkload,
+    },
+    world::World,
 };
 
-/// The time between two checks of all invariants.
-const CHECK_INTERVAL: Duration = Duration::from_millis(200);
-/// Maximum time until the cluster converges after all faults are removed.
-const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(300);
-/// The time between two repairs by the operator after the faults.
-const REPAIR_INTERVAL: Duration = Duration::from_secs(15);
-/// Time for which the cluster must stay converged.
-const SETTLED_TIME: Duration = Duration::from_secs(5);
-/// The maximum error of the clocks.
-const MAX_CLOCK_SKEW: Duration = Duration::from_secs(35);
-/// Time for which scheduled runs are watched before the schedule is suspended.
-const SCHEDULE_TIME: Duration = Duration::from_secs(62);
-/// Time for which the idle cluster is watched.
+/// The share of mixed rounds in which any fault strikes instead of the leading workload's.
+const SHARE_OF_ANY_FAULT: f64 = 0.4;
+/// The longest times between the start of the work and a fault. Some work takes only a moment.
+const HEAD_STARTS_MS: [u64; 3] = [100, 1_000, 4_000];
+const LONGEST_FAULT_MS: u64 = 45_000;
+/// The time for which the idle cluster is watched.
 const IDLE_TIME: Duration = Duration::from_secs(180);
 
 /// The options of a run.
@@ -33,6 +33,8 @@ const IDLE_TIME: Duration = Duration::from_secs(180);
 pub struct Options {
     /// The seed.
     pub seed: u64,
+    /// The only workload; by default, the seed mixes several.
+    pub preset: Option<Feature>,
     /// Prints all events.
     pub trace: bool,
     /// The fault that violates an invariant on purpose.
@@ -46,31 +48,26 @@ pub struct Report {
     pub violation: Option<Violation>,
     /// The simulated time at the end of the run.
     pub ended: Duration,
-    /// The time until the cluster converged.
-    pub converged: Duration,
-    /// The number of committed entries.
+    /// The number of committed entries before any restore.
     pub entries: u64,
+    /// The features, each with the names of the faults that it has met.
+    pub pairs: BTreeSet<(Feature, &'static str)>,
     /// All events.
     pub trace: Trace,
 }
 
 /// Runs a seed on this thread, with simulated time.
 ///
-/// # Errors
-/// [`WorldError`] when the simulation itself fails.
-pub fn run(options: Options) -> Result<Report, WorldError> {
-    let directory = scratch();
-    simulate(Run::execute(directory.path(), options))
-}
-
-/// Runs a future on this thread, with simulated time.
-pub(crate) fn simulate<T>(run: impl Future<Output = T>) -> T {
+/// # Panics
+/// Panics if the simulation itself fails.
+#[must_use]
+pub fn run(options: Options) -> Report {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .start_paused(true)
         .build()
         .expect("a runtime without threads needs nothing");
-    runtime.block_on(Box::pin(run))
+    runtime.block_on(Box::pin(Run::execute(options)))
 }
 
 /// Creates a temporary directory, in memory if possible, because nodes sync their keys and certificates to disk.
@@ -85,198 +82,120 @@ pub fn scratch() -> tempfile::TempDir {
 
 struct Run {
     world: World,
-    invariants: Invariants,
-    converged: Duration,
+    mix: Mix,
+    rng: StdRng,
+    workloads: Vec<(Feature, Box<dyn Workload>)>,
+    pairs: BTreeSet<(Feature, &'static str)>,
 }
 
-/// The reason why a run ends early.
-enum Stop {
-    Violation(Violation),
-    Broken(WorldError),
-}
-
-impl From<Violation> for Stop {
-    fn from(violation: Violation) -> Self {
-        Self::Violation(violation)
-    }
-}
-impl From<WorldError> for Stop {
-    fn from(error: WorldError) -> Self {
-        Self::Broken(error)
-    }
+fn borrow_all(workloads: &mut [(Feature, Box<dyn Workload>)]) -> Vec<&mut dyn Workload> {
+    workloads.iter_mut().map(|(_, workload)| &mut **workload as &mut dyn Workload).collect()
 }
 
 impl Run {
-    async fn execute(root: &Path, options: Options) -> Result<Report, WorldError> {
-        let scenario = Scenario::of(options.seed);
+    async fn execute(options: Options) -> Report {
+        let mut rng = StdRng::seed_from_u64(options.seed);
+        let mix = Mix::draw(&mut rng, options.seed, options.preset);
         let trace = Trace::new(options.trace);
-        let world = World::of(root, &scenario, options.sabotage, trace).await?;
-        let invariants = Invariants::default();
-        let mut run = Self { world, invariants, converged: Duration::ZERO };
-        let violation = match run.all(&scenario, options.sabotage).await {
-            Ok(()) => None,
-            Err(Stop::Violation(violation)) => Some(violation),
-            Err(Stop::Broken(error)) => return Err(error),
-        };
-        let ended = run.world.now();
-        let holds = run.world.upgrade.to_string();
-        run.world.note(format_args!("{holds}"));
-        if let Some(violation) = &violation {
-            let Violation { invariant, what } = violation;
-            run.world.note(format_args!("BROKEN {invariant}: {what}"));
+        let world = World::create(mix.plan.clone(), options.sabotage, trace).await;
+        let mut run = Self { world, mix, rng, workloads: Vec::new(), pairs: BTreeSet::new() };
+        let violation = run.run_all().await.err();
+
+        let Self { mut world, pairs, .. } = run;
+        let holds = world.site.upgrade.to_string();
+        world.note(format_args!("{holds}"));
+        if let Some(Violation { invariant, what }) = &violation {
+            world.note(format_args!("BROKEN {invariant}: {what}"));
         }
-        let entries = run.world.replay.next();
-        let World { trace, .. } = run.world;
-        Ok(Report { violation, ended, converged: run.converged, entries, trace })
+        let entries = world.replay.next();
+        Report { violation, ended: world.now(), entries, pairs, trace: world.trace }
     }
 
-    async fn all(&mut self, scenario: &Scenario, sabotage: Option<Sabotage>) -> Result<(), Stop> {
-        self.run_events(scenario, sabotage).await?;
-        let is_about_data = Scenario::is_about_data(scenario.seed);
-        self.heal(is_about_data).await?;
-        if !is_about_data {
-            self.check_schedule().await?;
+    async fn run_all(&mut self) -> Checked {
+        Box::pin(self.set_up()).await?;
+        for _ in 0..self.mix.rounds {
+            Box::pin(self.run_round()).await?;
         }
-        self.invariants.settled(&self.world);
-        self.pass(IDLE_TIME).await?;
-        self.invariants.end(&self.world)?;
+
+        for (_, workload) in &mut self.workloads {
+            if has_outlived(&**workload, &self.world) {
+                workload.finish(&mut self.world).await?;
+            }
+        }
+        self.world.finish_upgrade().await?;
+        // Copies, backups and polls keep a cluster with real files busy.
+        if self.mix.plan.volumes != VolumeSupport::Files {
+            self.world.with_invariants(Invariants::settled);
+            self.world.pass(IDLE_TIME).await?;
+        }
+        self.world.with_invariants(Invariants::end)
+    }
+
+    async fn set_up(&mut self) -> Checked {
+        let world = &mut self.world;
+        let is_alone = self.mix.features.len() == 1;
+        world.note(format_args!("{:?} on {} hosts", self.mix.features, self.mix.plan.hosts));
+        if self.mix.plan.volumes == VolumeSupport::Files {
+            world.prepare_backups().await?;
+        }
+
+        for &feature in &self.mix.features {
+            let rng = StdRng::from_rng(&mut self.rng);
+            let workload: Box<dyn Workload> = match feature {
+                Feature::Services => Box::new(ServiceWorkload::new(self.mix.scenario.clone())),
+                Feature::Ledger => Box::new(DataWorkload::set_up(world, rng, is_alone).await?),
+                Feature::Failover => Box::new(FailoverWorkload::draw(world, rng).await),
+                Feature::Reports => Box::new(ReportsWorkload::draw(world, rng).await?),
+                Feature::Edge => Box::new(EdgeWorkload::set_up(world, rng).await?),
+                Feature::Repos => Box::new(RepoWorkload::set_up(world, rng).await?),
+                Feature::Updates => Box::new(UpdateWorkload::set_up(world, rng).await?),
+            };
+            self.workloads.push((feature, workload));
+        }
+        if !is_alone {
+            world.old_backup = world.site.back_up_cluster();
+        }
         Ok(())
     }
 
-    /// Checks without faults that each scheduled run takes place. Then suspends the schedule.
-    async fn check_schedule(&mut self) -> Result<(), Stop> {
-        // If the leader's clock was ahead, the next runs may already have taken place.
-        self.pass(MAX_CLOCK_SKEW).await?;
-        let Some(before) = self.world.run_history() else { return Ok(()) };
-        self.pass(SCHEDULE_TIME).await?;
-        let history = self.world.run_history().unwrap_or_default();
-        let period = u64::try_from(PERIOD.as_millis()).unwrap_or(u64::MAX);
-        let due = self.world.true_time().0 / period * period;
-        let expected = (before.last.0 / period + 1..=due / period).map(|n| n * period);
-        let lost: Vec<_> =
-            expected.map(Timestamp).filter(|time| history.run(*time).is_none()).collect();
-        if !lost.is_empty() {
-            let what = format!("{lost:?} were due, and {history:?} is what was decided");
-            return Err(Violation {
-                invariant: "no scheduled run is lost while all is well",
-                what,
-            }
-            .into());
+    async fn run_round(&mut self) -> Checked {
+        let leaving = self.workloads.extract_if(.., |(_, own)| !has_outlived(&**own, &self.world));
+        for feature in Vec::from_iter(leaving.map(|(feature, _)| feature)) {
+            self.world.note(format_args!("{feature:?} leaves the run"));
         }
-        self.world.suspend();
-        let suspended = self.world.now();
-        let mut settled_since = None;
-        loop {
-            self.pass(CHECK_INTERVAL).await?;
-            let now = self.world.now();
-            if self.world.run_history().is_some()
-                || !self.world.runs_have_ended()
-                || !self.world.unsettled().is_empty()
-            {
-                settled_since = None;
-            } else if now - *settled_since.get_or_insert(now) >= SETTLED_TIME {
-                return Ok(());
-            }
-            if now - suspended > CONVERGENCE_TIMEOUT {
-                let what = format!("{:?}", self.world.run_history());
-                return Err(Violation { invariant: "runs end when they are stopped", what }.into());
-            }
+        if self.workloads.is_empty() {
+            return Ok(());
         }
+
+        begin_round(&mut self.world, &mut borrow_all(&mut self.workloads)).await?;
+        for (_, workload) in &mut self.workloads {
+            workload.start_work(&mut self.world).await?;
+        }
+        if let Some(fault) = self.lead().await? {
+            let longest = *HEAD_STARTS_MS.choose(&mut self.rng).expect("it has values");
+            self.world.pass(span(&mut self.rng, 0, longest)).await?;
+            strike(&mut self.world, &mut borrow_all(&mut self.workloads), fault).await?;
+        }
+
+        for (feature, _) in &self.workloads {
+            let faults = self.world.round.faults.iter();
+            self.pairs.extend(faults.map(|fault| (*feature, fault.kind.name())));
+        }
+        end_round(&mut self.world, &mut borrow_all(&mut self.workloads)).await
     }
 
-    /// Applies the operations and faults of the scenario at their times.
-    async fn run_events(
-        &mut self,
-        scenario: &Scenario,
-        sabotage: Option<Sabotage>,
-    ) -> Result<(), Stop> {
-        let began = self.world.now();
-        for (at, event) in &scenario.events {
-            let due = began + *at;
-            self.pass(due.saturating_sub(self.world.now())).await?;
-            match event {
-                Event::Operate(operation, through) => self.world.operate(*operation, *through),
-                Event::Inject(fault) => self.world.inject_fault(*fault).await?,
-                Event::BackUp => self.world.back_up()?,
-                Event::Restore(host) => self.world.restore(*host).await?,
-            }
-            if sabotage == Some(Sabotage::SecondOwner) {
-                self.world.copy_a_container().await;
-            }
-            self.invariants.fault_injected(&self.world);
+    /// Lets a random workload lead the round, or aims any fault at its host.
+    async fn lead(&mut self) -> Checked<Option<Fault>> {
+        let at = self.rng.random_range(0..self.workloads.len());
+        let (feature, workload) = &mut self.workloads[at];
+        self.world.note(format_args!("--- {feature:?} leads"));
+        if self.mix.features.len() == 1 || !self.rng.random_bool(SHARE_OF_ANY_FAULT) {
+            return workload.lead(&mut self.world).await;
         }
-        self.pass((began + scenario.length).saturating_sub(self.world.now())).await
-    }
 
-    /// Waits for some simulated time and checks the invariants regularly.
-    async fn pass(&mut self, time: Duration) -> Result<(), Stop> {
-        let until = self.world.now() + time;
-        loop {
-            let left = until.saturating_sub(self.world.now());
-            self.world.pass(left.min(CHECK_INTERVAL)).await;
-            self.check().await?;
-            if left <= CHECK_INTERVAL {
-                return Ok(());
-            }
-        }
-    }
-
-    async fn check(&mut self) -> Result<(), Stop> {
-        self.world.end_faults().await?;
-        self.world.update_memberships();
-        self.world.upgrade.advance(&self.world.cluster);
-        self.world.collect_answers();
-        let steps = self.world.follow()?;
-        let observed_acts = self.world.observed_acts();
-        self.world.show_progress(&steps);
-        self.world.list_containers();
-        self.invariants.check(&self.world, &steps, &observed_acts)?;
-        self.world.retire_operations();
-        Ok(())
-    }
-
-    /// Removes all faults and waits until the cluster has converged.
-    async fn heal(&mut self, is_about_data: bool) -> Result<(), Stop> {
-        self.world.end_all_faults().await?;
-        self.world.note(format_args!("--- everything is healed"));
-        let healed = self.world.now();
-        // Running operations may still take some time.
-        self.pass(REPAIR_INTERVAL).await?;
-        let mut round = 0;
-        let mut next = self.world.now();
-        let mut repaired = None;
-        let mut settled_since = None;
-        loop {
-            self.pass(CHECK_INTERVAL).await?;
-            let now = self.world.now();
-            if now >= next {
-                next = now + REPAIR_INTERVAL;
-                let tidy = self.world.repair_nodes().await?;
-                if tidy {
-                    self.world.repair_wiki();
-                }
-                if is_about_data {
-                    let is_repaired = tidy && self.world.repair_data();
-                    repaired = is_repaired.then(|| repaired.unwrap_or(now));
-                } else if tidy && repaired.is_none_or(|at| now - at > REPAIR_INTERVAL * 4) {
-                    round += 1;
-                    repaired = Some(now);
-                    self.world.repair_deployments(round);
-                }
-            }
-            let left = self.world.unsettled();
-            if !left.is_empty() || repaired.is_none_or(|at| now - at < REPAIR_INTERVAL / 3) {
-                settled_since = None;
-            } else if now - *settled_since.get_or_insert(now) >= SETTLED_TIME {
-                self.converged = now - healed;
-                self.world.note(format_args!("--- converged"));
-                return Ok(());
-            }
-            if now - healed > CONVERGENCE_TIMEOUT {
-                let what = left.join("; ");
-                let invariant = "observed follows desired within a bound after healing";
-                return Err(Violation { invariant, what }.into());
-            }
-        }
+        let hosts = self.mix.plan.hosts;
+        let host = workload.find_host(&self.world).unwrap_or(self.rng.random_range(0..hosts));
+        let time = span(&mut self.rng, 50, LONGEST_FAULT_MS);
+        Ok(Some(FaultKind::draw(&mut self.rng, hosts).on(host, time)))
     }
 }

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::sabotage::Sabotage;
+use crate::{mix::Feature, sabotage::Sabotage};
 
 /// The maximum time for one run. It needs some seconds of processor time, but in the background of busy tests, it gets only a
 /// few percent of a processor.
@@ -28,50 +28,31 @@ pub fn lower_priority() {
     }
 }
 
-/// What a seed determines.
-#[derive(Debug, Clone, Copy)]
-pub enum RunKind {
-    /// Operations and faults, perhaps with a fault that violates an invariant on purpose.
-    Faults(Option<Sabotage>),
-    /// The commands of an operator for volumes with contents.
-    Ledger,
-    /// Faults and planned work around a database that fails over.
-    Failover,
-    /// An incident, and an operator who knows only what the cluster reports.
-    Reports,
-    /// Faults and planned work around a floating address and DNS records.
-    Edge,
-    /// Commits and manual changes, with faults and planned work.
-    Repos,
-    /// Good and harmful updates of images, with faults and planned work.
-    Updates,
+/// The options of `jaco-sim` that decide what a seed runs. By default, it mixes workloads.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct RunKind {
+    /// The only workload.
+    pub preset: Option<Feature>,
+    /// The fault that violates an invariant on purpose.
+    pub sabotage: Option<Sabotage>,
+    /// Tells which features have met which faults.
+    pub tells_pairs: bool,
+}
+
+impl From<Feature> for RunKind {
+    fn from(preset: Feature) -> Self {
+        Self { preset: Some(preset), ..Self::default() }
+    }
 }
 
 impl RunKind {
-    /// The kinds whose runs must succeed.
-    pub const ALL: [Self; 7] = [
-        Self::Faults(None),
-        Self::Ledger,
-        Self::Failover,
-        Self::Reports,
-        Self::Edge,
-        Self::Repos,
-        Self::Updates,
-    ];
-
-    /// Returns the options of `jaco-sim` that select this kind.
+    /// Returns these options.
     #[must_use]
-    pub fn to_arguments(self) -> Vec<&'static str> {
-        match self {
-            Self::Faults(None) => Vec::new(),
-            Self::Faults(Some(sabotage)) => vec!["--sabotage", sabotage.word()],
-            Self::Ledger => vec!["--ledger"],
-            Self::Failover => vec!["--failover"],
-            Self::Reports => vec!["--reports"],
-            Self::Edge => vec!["--edge"],
-            Self::Repos => vec!["--repos"],
-            Self::Updates => vec!["--updates"],
-        }
+    pub fn to_arguments(self) -> Vec<String> {
+        let preset = self.preset.map(|preset| format!("--{}", preset.name()));
+        let sabotage = self.sabotage.map(|sabotage| format!("--sabotage={}", sabotage.word()));
+        let pairs = self.tells_pairs.then(|| "--pairs".to_owned());
+        [preset, sabotage, pairs].into_iter().flatten().collect()
     }
 }
 

@@ -91,14 +91,6 @@ impl Upgrade {
         }
     }
 
-    /// Returns the next time at which a node is to be asked.
-    pub(crate) fn find_next_request(&self) -> Option<Instant> {
-        let holds = self.holds.lock_anyway();
-        let open = holds.values().filter(|hold| hold.ended_at.is_none());
-        let times = open.map(|hold| self.began + hold.next_request_at);
-        times.filter(|at| *at > Instant::now()).min()
-    }
-
     /// Makes all remaining holds due.
     pub(crate) fn hurry(&self) {
         for hold in self.holds.lock_anyway().values_mut() {

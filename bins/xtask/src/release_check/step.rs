@@ -46,7 +46,7 @@ impl ReleaseStep {
             Self::Lints => &["xtask lint"],
             Self::Crates => &["xtask package", "xtask newest-dependencies"],
             Self::Simulator => &[
-                "run --release -p jaco-sim -- --seeds=1..1001 --keep-going",
+                "run --release -p jaco-sim -- --services --seeds=1..1001 --keep-going",
                 "run --release -p jaco-sim -- --all-kinds --seeds=1001..1101 --keep-going",
             ],
             Self::Tests => &[

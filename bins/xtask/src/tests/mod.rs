@@ -238,6 +238,8 @@ impl Test {
 
 fn simulate(minutes: Option<f64>, seed: u32) -> Result<()> {
     let mut simulator = program("jaco-sim");
+    // Only the seeds of this preset repeat exactly, so that a failure follows from the commit.
+    simulator.arg("--services");
     let first = u64::from(seed);
     match minutes {
         Some(minutes) => {

@@ -105,7 +105,7 @@ impl Invariant for Addresses {
     fn look(&mut self, world: &World) -> Result<(), Broken> {
         let state = world.replay.newest();
         let in_use: Vec<_> = state.subnets().filter(|s| s.released.is_none()).collect();
-        for host in world.cluster.hosts() {
+        for host in world.site.cluster.hosts() {
             let name = host.name();
             let Some(node) = state.node_named(name) else { continue };
             if self.members.get(name).is_none_or(|numbers| numbers.len() > 1) {

@@ -17,7 +17,7 @@ impl Invariant for Equal {
     }
 
     fn look(&mut self, world: &World) -> Result<(), Broken> {
-        for (at, host) in world.cluster.hosts().iter().enumerate() {
+        for (at, host) in world.site.cluster.hosts().iter().enumerate() {
             let (seen_state, seen_entry) = self.compared.entry(at).or_default();
             let commit = world.commit_of(at);
             if commit + 1 < *seen_entry {

@@ -1,9 +1,12 @@
 //! Checks that nodes never touch containers of other clusters or without a cluster.
 
-use jaco_runtime::container::{ContainerStatus, label};
+use jaco_runtime::container::ContainerStatus;
 
 use super::{Broken, Invariant};
-use crate::world::{BEGINNING, FOREIGN_CLUSTER, World};
+use crate::{
+    site::is_foreign,
+    world::{BEGINNING, World},
+};
 
 pub(super) struct ForeignContainers;
 
@@ -18,9 +21,7 @@ impl Invariant for ForeignContainers {
 
     fn look(&mut self, world: &World) -> Result<(), Broken> {
         for (host, containers) in world.hosts_with_containers() {
-            let foreign = containers.iter().filter(|c| {
-                c.labels.get(label::CLUSTER).is_none_or(|cluster| cluster == FOREIGN_CLUSTER)
-            });
+            let foreign = containers.iter().filter(|c| is_foreign(c));
             // A stopped engine also stops these containers, and nothing starts them again.
             let intact = foreign.filter(|c| {
                 c.started_at.is_some_and(|at| at.since(BEGINNING).as_secs() < 300)

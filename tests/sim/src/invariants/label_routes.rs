@@ -31,7 +31,7 @@ impl Invariant for LabelRoutes {
         if self.checked.as_ref().is_some_and(|checked| Arc::ptr_eq(checked, &state)) {
             return Ok(());
         }
-        check(self.checked.insert(state), world.true_time())
+        check(self.checked.insert(state), world.site.now())
     }
 }
 

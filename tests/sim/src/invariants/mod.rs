@@ -14,6 +14,7 @@ mod idle;
 mod indexes;
 mod label_routes;
 mod owners;
+mod reports;
 mod revisions;
 mod sidecars;
 mod singleton;
@@ -80,13 +81,26 @@ pub struct Violation {
     pub what: Broken,
 }
 
-/// All invariants.
+/// The result of anything that checks invariants.
+pub type Checked<T = ()> = Result<T, Violation>;
+
+/// Fails with a violation of an invariant unless it holds.
+pub(crate) fn require(
+    holds: bool,
+    invariant: &'static str,
+    what: impl FnOnce() -> String,
+) -> Checked {
+    if holds { Ok(()) } else { Err(Violation { invariant, what: what() }) }
+}
+
+/// The invariants of a run.
+#[derive(Default)]
 pub struct Invariants {
     all: Vec<Box<dyn Invariant>>,
 }
 
-impl Default for Invariants {
-    fn default() -> Self {
+impl Invariants {
+    pub(crate) fn all() -> Self {
         Self {
             all: vec![
                 Box::new(acknowledged::Acknowledged::default()),
@@ -100,6 +114,7 @@ impl Default for Invariants {
                 Box::new(indexes::Indexes::default()),
                 Box::new(label_routes::LabelRoutes::default()),
                 Box::new(owners::Owners::default()),
+                Box::new(reports::Reports::default()),
                 Box::new(revisions::Revisions::default()),
                 Box::new(singleton::Singleton::default()),
                 Box::new(snapshots::Snapshots::default()),
@@ -110,9 +125,7 @@ impl Default for Invariants {
             ],
         }
     }
-}
 
-impl Invariants {
     /// Tells all invariants about a fault or operation.
     pub fn fault_injected(&mut self, world: &World) {
         self.all.retain(|i| !(world.is_restored() && i.needs_replay()));

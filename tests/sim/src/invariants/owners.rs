@@ -1,13 +1,16 @@
 //! Checks that each generation of a replica belongs to one node and that only this node's host has its containers.
+//!
+//! Only a transfer takes a generation to another node, together with its data.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_engine::testing::replay::ReplayedEntry;
-use jaco_model::model::{NodeId, ReplicaId};
+use jaco_model::model::{NodeId, ReplicaId, TransferPhase};
 use jaco_runtime::container::label;
+use jaco_state::state::Transfer;
 
 use super::{Broken, Invariant};
-use crate::world::{FOREIGN_CLUSTER, World};
+use crate::{site::is_foreign, world::World};
 
 #[derive(Default)]
 pub(super) struct Owners {
@@ -19,6 +22,17 @@ pub(super) struct Owners {
     unknown: BTreeMap<(String, u64), String>,
 }
 
+/// Returns whether an entry makes a node the home of a transfer's volumes.
+fn switches_to(step: &ReplayedEntry, node: NodeId) -> bool {
+    let has_switched = |transfer: &Transfer| {
+        matches!(transfer.phase, TransferPhase::Retiring | TransferPhase::Done)
+    };
+    step.after.transfers().filter(|transfer| has_switched(transfer)).any(|transfer| {
+        let is_new = step.before.transfer(&transfer.id).is_none_or(|old| !has_switched(old));
+        is_new && transfer.to == step.after.node_name(node)
+    })
+}
+
 impl Invariant for Owners {
     fn name(&self) -> &'static str {
         "one owner per replica slot and generation"
@@ -27,8 +41,8 @@ impl Invariant for Owners {
     fn entry(&mut self, step: &ReplayedEntry) -> Result<(), Broken> {
         for replica in step.after.replicas() {
             let key = (replica.id.clone(), replica.generation);
-            let owner = *self.present.entry(key.clone()).or_insert(replica.node);
-            if owner != replica.node {
+            let owner = self.present.insert(key.clone(), replica.node).unwrap_or(replica.node);
+            if owner != replica.node && !switches_to(step, replica.node) {
                 let (id, generation) = key;
                 return Err(format!(
                     "{id} {generation} moves from node {owner} to {}",
@@ -49,7 +63,7 @@ impl Invariant for Owners {
             let host_name = host.name().as_str();
             for container in containers {
                 let label = |key: &str| container.labels.get(key);
-                if label(label::CLUSTER).is_none_or(|cluster| cluster == FOREIGN_CLUSTER) {
+                if is_foreign(container) {
                     continue;
                 }
                 let generation = label(label::GENERATION).and_then(|g| g.parse().ok());

@@ -26,7 +26,7 @@ impl Invariant for SidecarPlacement {
         if let Some(what) = alone(&world.replay.newest(), true) {
             return Err(what);
         }
-        for host in world.cluster.hosts() {
+        for host in world.site.cluster.hosts() {
             let there = host.engine().containers();
             for own in there.iter().filter(|c| c.status.is_alive()) {
                 let Some(main) = own.labels.get(label::MAIN_CONTAINER) else { continue };

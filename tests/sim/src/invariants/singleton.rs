@@ -66,7 +66,7 @@ impl Invariant for Singleton {
     }
 
     fn fault_injected(&mut self, world: &World) {
-        for (at, host) in world.cluster.hosts().iter().enumerate() {
+        for (at, host) in world.site.cluster.hosts().iter().enumerate() {
             if !world.can_kill(at) {
                 self.unwell.insert(host.name().to_string(), world.now());
             }

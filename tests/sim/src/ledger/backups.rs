@@ -14,7 +14,7 @@ use super::{
 use crate::invariants::Violation;
 
 /// The number of backups that a volume without `keep` has at least.
-pub(super) const DEFAULT_KEEP: u32 = 7;
+pub(crate) const DEFAULT_KEEP: u32 = 7;
 const MANUAL_LIFETIME: Duration = Duration::from_hours(30 * 24);
 
 #[derive(Debug)]
@@ -34,7 +34,7 @@ struct SeenBackup {
 
 /// The backups that were ever listed.
 #[derive(Debug, Default)]
-pub(super) struct BackupLedger {
+pub(crate) struct BackupLedger {
     seen: BTreeMap<String, SeenBackup>,
     /// The values of `keep` by volume, after each change.
     rules: Vec<BTreeMap<String, u32>>,
@@ -43,17 +43,17 @@ pub(super) struct BackupLedger {
 }
 
 impl BackupLedger {
-    pub(super) fn set_rule(&mut self, volume: &str, keep: u32) {
+    pub(crate) fn set_rule(&mut self, volume: &str, keep: u32) {
         let mut rules = self.rules.last().cloned().unwrap_or_default();
         rules.insert(volume.to_owned(), keep);
         self.rules.push(rules);
     }
 
-    pub(super) fn note_cluster_restore(&mut self) {
+    pub(crate) fn note_cluster_restore(&mut self) {
         self.has_gone_back = true;
     }
 
-    pub(super) fn add(&mut self, backup: &VolumeBackup, is_manual: bool, writes: &WriteLedger) {
+    pub(crate) fn add(&mut self, backup: &VolumeBackup, is_manual: bool, writes: &WriteLedger) {
         let volumes = backup.volumes.iter().map(|stored| {
             let history = Write::from_size(stored.bytes).map(|last| writes.history_of(last));
             (stored.volume.id.to_string(), history)
@@ -71,24 +71,24 @@ impl BackupLedger {
     }
 
     /// Records that a command keeps a backup for good.
-    pub(super) fn keep(&mut self, id: &str) {
+    pub(crate) fn keep(&mut self, id: &str) {
         self.seen.entry(id.to_owned()).and_modify(|backup| backup.is_kept = true);
     }
 
     /// Records that a command has deleted a backup.
-    pub(super) fn release(&mut self, id: &str) {
+    pub(crate) fn release(&mut self, id: &str) {
         self.seen.entry(id.to_owned()).and_modify(|backup| backup.is_owed = false);
     }
 
     /// Gives up the backups on a node, because its disk is lost or it was removed by force.
-    pub(super) fn release_node(&mut self, node: &NodeName) {
+    pub(crate) fn release_node(&mut self, node: &NodeName) {
         for backup in self.seen.values_mut().filter(|backup| backup.node.as_ref() == Some(node)) {
             backup.is_owed = false;
         }
     }
 
     /// Checks that a node which has left without `--force` had no history's newest backup.
-    pub(super) fn check_departure(&mut self, node: &NodeName) -> Result<(), Violation> {
+    pub(crate) fn check_departure(&mut self, node: &NodeName) -> Result<(), Violation> {
         for backup in self.seen.values().filter(|b| b.is_owed && b.node.as_ref() == Some(node)) {
             for volume in backup.volumes.keys() {
                 if self.count_successors(backup, volume) == Some(0) {
@@ -104,7 +104,7 @@ impl BackupLedger {
     }
 
     /// Checks that a rule permits the absence of each backup that a reachable node does not list.
-    pub(super) fn check_listed(
+    pub(crate) fn check_listed(
         &mut self,
         listed: &[VolumeBackup],
         is_reachable: impl Fn(&NodeName) -> bool,

@@ -9,6 +9,7 @@ use std::{
     fs::{self, File},
     io::Write as _,
     path::Path,
+    time::SystemTime,
 };
 
 const FILE_NAME: &str = "writes";
@@ -16,11 +17,11 @@ const BYTES_PER_WRITE: u64 = 8;
 
 /// One write to one volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Write(pub(super) u64);
+pub(crate) struct Write(pub(crate) u64);
 
 impl Write {
     /// Returns the last write of a volume with this size.
-    pub(super) fn from_size(bytes: u64) -> Option<Self> {
+    pub(crate) fn from_size(bytes: u64) -> Option<Self> {
         (bytes > 0).then_some(Self(bytes / BYTES_PER_WRITE))
     }
 
@@ -31,7 +32,7 @@ impl Write {
     }
 
     /// Returns a tar archive of a volume that contains only this write.
-    pub(super) fn to_archive(self) -> Vec<u8> {
+    pub(crate) fn to_archive(self) -> Vec<u8> {
         let content = self.encode(0);
         let mut header = tar::Header::new_gnu();
         header.set_size(content.len() as u64);
@@ -45,23 +46,24 @@ impl Write {
     }
 }
 
-/// Adds a write to the volume in a directory.
-pub(super) fn append(volume: &Path, write: Write) {
+/// Adds a write to the volume in a directory, at a time of its host's clock.
+pub(crate) fn append(volume: &Path, write: Write, now: SystemTime) {
     let opened = File::options().create(true).append(true).open(volume.join(FILE_NAME));
     let mut file = opened.expect("the volume of a running container has a directory");
     let length = file.metadata().expect("an open file has a length").len();
     file.write_all(write.encode(length).as_bytes()).expect("the scratch directory has room");
+    file.set_modified(now).expect("the file is ours");
 }
 
 /// Returns the writes in the volume in a directory, the oldest first.
-pub(super) fn read(volume: &Path) -> Vec<Write> {
+pub(crate) fn read(volume: &Path) -> Vec<Write> {
     // The volume may be empty, or a node may be moving it.
     let text = fs::read_to_string(volume.join(FILE_NAME)).unwrap_or_default();
     text.split_whitespace().filter_map(|line| line.parse().ok()).map(Write).collect()
 }
 
 /// Returns the writes in all volumes and copies at any depth below a directory.
-pub(super) fn collect(directory: &Path) -> BTreeSet<Write> {
+pub(crate) fn collect(directory: &Path) -> BTreeSet<Write> {
     let mut writes = BTreeSet::from_iter(read(directory));
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
@@ -78,8 +80,8 @@ mod tests {
     #[test]
     fn the_size_of_a_volume_tells_its_last_write() {
         let volume = tempfile::tempdir().unwrap();
-        append(volume.path(), Write(1));
-        append(volume.path(), Write(12));
+        append(volume.path(), Write(1), SystemTime::UNIX_EPOCH);
+        append(volume.path(), Write(12), SystemTime::UNIX_EPOCH);
 
         let size = fs::metadata(volume.path().join(FILE_NAME)).unwrap().len();
         assert_eq!(Write::from_size(size), Some(Write(12)));

@@ -1,49 +1,131 @@
-//! Runs a cluster whose volumes have contents, and keeps a ledger of them outside the cluster.
+//! Keeps a ledger of the volumes' contents outside the cluster.
 //!
-//! An operator mixes all features that touch data, one command after another, while the services
-//! write. The nodes copy, back up, prune and delete real files with their own code.
+//! It writes in place of the containers of the deployments that it watches, and knows what must
+//! still exist. The nodes copy, back up, prune and delete these files with their own code.
 //!
 //! | module | task |
 //! |---|---|
-//! | `site` | the hosts, their power and their clocks |
 //! | `files` | what the services write, and where it lies |
+//! | `writers` | writes, and checks what each container finds |
+//! | `transfers` | what the operator's transfers install and replace |
 //! | `writes`, `backups` | what must still exist |
-//! | `project` | the manifests |
-//! | `command` | what the operator does next |
-//! | `operator` | carries commands out, and tells the ledger what they have named |
 
-mod backups;
-mod command;
-mod files;
-mod operator;
-mod project;
-mod site;
+pub(crate) mod backups;
+pub(crate) mod files;
+mod transfers;
+mod writers;
 mod writes;
 
-use std::time::Duration;
-
-use self::operator::Operator;
-pub use self::site::Site;
-use crate::{
-    run::{Options, Report, scratch, simulate},
-    trace::Trace,
-    upgrade::UpgradePlan,
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
 };
 
-const WEEK: Duration = Duration::from_hours(7 * 24);
+use jaco_model::model::{CopyRole, NodeId, Timestamp};
+use tokio::time::sleep;
 
-/// The usual length of a run, within which its upgrade ends.
-const RUN_TIME: Duration = Duration::from_mins(4);
+pub(crate) use self::writers::{Writer, list_writers};
+use self::{backups::BackupLedger, transfers::OpenTransfer, writes::WriteLedger};
+use crate::{invariants::Checked, site::Site};
 
-/// Runs a seed on this thread, with simulated time.
-#[must_use]
-pub fn run(options: Options) -> Report {
-    let directory = scratch();
-    simulate(async {
-        let upgrade = UpgradePlan::draw(options.seed, RUN_TIME);
-        let site = Site::start(directory.path(), options.seed, upgrade).await;
-        let mut operator = Operator::new(site, options.seed, Trace::new(options.trace));
-        let result = Box::pin(operator.work()).await;
-        operator.conclude(result).await
-    })
+pub(crate) const WEEK: Duration = Duration::from_hours(7 * 24);
+/// The time between two writes of a service.
+const WRITE_INTERVAL: Duration = Duration::from_millis(700);
+
+/// What the volumes and the backups of a run must contain.
+#[derive(Default)]
+pub(crate) struct Ledger {
+    pub(crate) writes: WriteLedger,
+    pub(crate) backups: BackupLedger,
+    transfers: Vec<OpenTransfer>,
+    /// The deployments whose containers write. Previews and drills are disposable.
+    watched: BTreeSet<&'static str>,
+    /// The deployments whose manifests have asked for automatic failover.
+    may_fail_over: BTreeSet<&'static str>,
+    /// The ids of the failovers after which services may find older data.
+    accepted_failovers: BTreeSet<String>,
+    /// The node on which each volume was last written to.
+    homes: BTreeMap<String, NodeId>,
+    next_write_at: Duration,
+}
+
+/// Returns the time until which replaced or deleted data must stay. The nodes began to count
+/// shortly before the operator saw the result.
+pub(crate) fn in_a_week(site: &Site) -> Timestamp {
+    site.now().after(WEEK - Duration::from_hours(13))
+}
+
+/// Returns a test for the ids of a deployment's volumes.
+pub(crate) fn select_volumes(deployment: &str) -> impl Fn(&str) -> bool + Copy {
+    move |volume| volume.split_once('/').is_some_and(|(owner, _)| owner == deployment)
+}
+
+impl Ledger {
+    pub(crate) fn watch(&mut self, deployment: &'static str) {
+        self.watched.insert(deployment);
+    }
+
+    pub(crate) fn allow_failovers(&mut self, deployment: &'static str) {
+        self.may_fail_over.insert(deployment);
+    }
+
+    /// Lets the services write if that is due.
+    pub(crate) fn keep_up(&mut self, site: &Site) -> Checked {
+        if self.watched.is_empty() || site.elapsed() < self.next_write_at {
+            return Ok(());
+        }
+        self.next_write_at = site.elapsed() + WRITE_INTERVAL;
+        self.write(site)
+    }
+
+    /// Notes that the cluster has gone back to a backup, and knows no transfer that began later.
+    pub(crate) fn note_cluster_restore(&mut self) {
+        self.transfers.clear();
+        self.writes.open(|_| true);
+        self.backups.note_cluster_restore();
+    }
+
+    /// Claims the standing copies of the volumes whose newest writes a fault has destroyed.
+    pub(crate) fn note_destroyed(&mut self, site: &Site, lost: &BTreeSet<files::Write>) {
+        let state = site.state();
+        let volumes = self.writes.destroy(lost);
+
+        for copy in state.copies().filter(|copy| copy.role == CopyRole::Standing) {
+            for volume in copy.volumes.iter().filter(|volume| volumes.contains(volume.id.as_str()))
+            {
+                let last = files::read(&site.locate_in_copy(copy, &volume.name)).pop();
+                let is_of_lost_data = |last: &files::Write| {
+                    let record = state.volume(&volume.name);
+                    let live = record.map(|record| {
+                        site.locate_volume(&state.node_name(record.node), &record.name)
+                    });
+                    lost.contains(last) && live.is_none_or(|live| files::read(&live).is_empty())
+                };
+                if let Some(last) = last.filter(is_of_lost_data)
+                    && copy.taken_at.is_some()
+                {
+                    self.writes.claim(&volume.id, last);
+                    for open in &mut self.transfers {
+                        open.note_survivor(&volume.id, last);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Checks that the newest writes exist on some disk.
+    pub(crate) async fn check_writes(&mut self, site: &Site) -> Checked {
+        let mut existing = files::collect(site.locate_all());
+        if self.writes.check_existing(&existing, site.now()).is_ok() {
+            return Ok(());
+        }
+
+        // A node may have renamed a directory during the search. Time passes only when its thread
+        // is done.
+        for _ in 0..2 {
+            sleep(Duration::from_millis(1)).await;
+            existing.extend(files::collect(site.locate_all()));
+        }
+        self.writes.check_existing(&existing, site.now())
+    }
 }

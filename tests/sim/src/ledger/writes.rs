@@ -9,7 +9,7 @@ use crate::invariants::Violation;
 
 /// The beginning of the history to which a write belongs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum History {
+pub(crate) enum History {
     /// The first write to an empty volume.
     From(Write),
     /// An archive. It continues whichever history it has replaced.
@@ -34,7 +34,7 @@ struct Expectation {
 
 /// The acknowledged writes.
 #[derive(Debug, Default)]
-pub(super) struct WriteLedger {
+pub(crate) struct WriteLedger {
     histories: BTreeMap<Write, History>,
     claims: BTreeMap<Write, Claim>,
     expected: BTreeMap<String, Expectation>,
@@ -50,17 +50,17 @@ impl WriteLedger {
         write
     }
 
-    pub(super) fn history_of(&self, write: Write) -> History {
+    pub(crate) fn history_of(&self, write: Write) -> History {
         self.histories[&write]
     }
 
     /// Returns a write for an archive. The operator keeps the archive, so nothing claims it.
-    pub(super) fn create_imported(&mut self) -> Write {
+    pub(crate) fn create_imported(&mut self) -> Write {
         self.next(Some(History::Imported))
     }
 
     /// Checks the last write that a container finds in a volume.
-    pub(super) fn check_found(&self, volume: &str, found: Option<Write>) -> Result<(), Violation> {
+    pub(crate) fn check_found(&self, volume: &str, found: Option<Write>) -> Result<(), Violation> {
         match self.expected.get(volume) {
             Some(expected) if !expected.is_open && expected.last != found => Err(Violation {
                 invariant: "a service finds the data that it left, or that a command gave it",
@@ -71,7 +71,7 @@ impl WriteLedger {
     }
 
     /// Acknowledges a write that follows `previous` in a volume.
-    pub(super) fn acknowledge(&mut self, volume: &str, previous: Option<Write>) -> Write {
+    pub(crate) fn acknowledge(&mut self, volume: &str, previous: Option<Write>) -> Write {
         let write = self.next(previous.map(|previous| self.history_of(previous)));
         self.predecessors.extend(previous.map(|previous| (write, previous)));
 
@@ -83,7 +83,7 @@ impl WriteLedger {
     }
 
     /// Returns whether the data that ends with `last` contains a write.
-    pub(super) fn descends_from(&self, last: Write, write: Write) -> bool {
+    pub(crate) fn descends_from(&self, last: Write, write: Write) -> bool {
         let mut chain =
             std::iter::successors(Some(last), |earlier| self.predecessors.get(earlier).copied());
         chain.any(|earlier| earlier == write)
@@ -91,7 +91,7 @@ impl WriteLedger {
 
     /// Checks a promotion of data that ends with `last`, and that was set aside at a time. If the
     /// volume has acknowledged a write since then, that write must follow from this data.
-    pub(super) fn check_promoted(
+    pub(crate) fn check_promoted(
         &self,
         volume: &str,
         last: Write,
@@ -109,29 +109,29 @@ impl WriteLedger {
         }
     }
 
-    pub(super) fn set_time(&mut self, write: Write, at: Timestamp) {
+    pub(crate) fn set_time(&mut self, write: Write, at: Timestamp) {
         self.acknowledged_at.insert(write, at);
     }
 
     /// Returns whether a service has acknowledged a write before a time.
-    pub(super) fn is_older(&self, write: Write, time: Timestamp) -> bool {
+    pub(crate) fn is_older(&self, write: Write, time: Timestamp) -> bool {
         self.acknowledged_at.get(&write).is_some_and(|at| *at < time)
     }
 
     /// Records that a command has given a volume the data that ends with a write.
-    pub(super) fn expect(&mut self, volume: &str, last: Option<Write>) {
+    pub(crate) fn expect(&mut self, volume: &str, last: Option<Write>) {
         self.expected.insert(volume.to_owned(), Expectation { last, is_open: false });
     }
 
     /// Lets containers find any data in the selected volumes, until [`Self::close`].
-    pub(super) fn open(&mut self, selects: impl Fn(&str) -> bool) {
+    pub(crate) fn open(&mut self, selects: impl Fn(&str) -> bool) {
         for (volume, expected) in &mut self.expected {
             expected.is_open |= selects(volume);
         }
     }
 
     /// Expects a volume to keep the data that its running container has.
-    pub(super) fn close(&mut self, volume: &str) {
+    pub(crate) fn close(&mut self, volume: &str) {
         if let Some(expected) = self.expected.get_mut(volume) {
             expected.is_open = false;
         }
@@ -139,7 +139,7 @@ impl WriteLedger {
 
     /// Records that a confirmed command has named writes of the selected volumes. They must stay
     /// until a time.
-    pub(super) fn release(
+    pub(crate) fn release(
         &mut self,
         named: &BTreeSet<Write>,
         selects: impl Fn(&str) -> bool,
@@ -152,20 +152,30 @@ impl WriteLedger {
         }
     }
 
+    /// Records that confirmed commands have replaced data of the selected volumes. What their
+    /// services no longer write to must stay until a time.
+    pub(crate) fn release_replaced(&mut self, selects: impl Fn(&str) -> bool, until: Timestamp) {
+        let mut replaced = BTreeSet::from_iter(self.claims.keys().copied());
+        for last in self.expected.values().filter_map(|expected| expected.last) {
+            replaced.remove(&last);
+        }
+        self.release(&replaced, selects, until);
+    }
+
     /// Records that a fault has destroyed writes. Returns the volumes that have lost their newest.
-    pub(super) fn destroy(&mut self, lost: &BTreeSet<Write>) -> BTreeSet<String> {
+    pub(crate) fn destroy(&mut self, lost: &BTreeSet<Write>) -> BTreeSet<String> {
         let destroyed = self.claims.extract_if(.., |write, _| lost.contains(write));
         let unnamed = destroyed.filter(|(_, claim)| claim.until.is_none());
         unnamed.map(|(_, claim)| claim.volume).collect()
     }
 
     /// Claims the newest write that is left of a destroyed volume.
-    pub(super) fn claim(&mut self, volume: &str, write: Write) {
+    pub(crate) fn claim(&mut self, volume: &str, write: Write) {
         self.claims.entry(write).or_insert(Claim { volume: volume.to_owned(), until: None });
     }
 
     /// Checks that all claimed writes are among the existing ones.
-    pub(super) fn check_existing(
+    pub(crate) fn check_existing(
         &mut self,
         existing: &BTreeSet<Write>,
         now: Timestamp,

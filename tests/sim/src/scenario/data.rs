@@ -6,7 +6,8 @@ use std::time::Duration;
 use jaco_model::model::Availability;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
-use super::{DataSource, Deployment, Event, Fault, Layout, Operation, Scenario, span, weighted};
+use super::{DataSource, Deployment, Event, Layout, Operation, Scenario, span, weighted};
+use crate::fault::{Fault, FaultKind};
 
 /// Collects the events of a scenario.
 struct Script {
@@ -45,6 +46,7 @@ pub(super) fn scenario(seed: u64) -> Scenario {
     }
     Scenario {
         seed,
+        is_of_data: true,
         members,
         hosts,
         snapshots: (every, every / 4),
@@ -97,7 +99,8 @@ impl Script {
             }
             6 => {
                 self.operate(at, Operation::Stop(deployment));
-                let fault = Fault::LoseVolume(deployment, self.rng.random_range(0..1_000));
+                let loss = FaultKind::LostVolume(deployment, self.rng.random_range(0..1_000));
+                let fault = loss.on(host, Duration::ZERO);
                 self.events.push((at + later, Event::Inject(fault)));
                 self.operate(at + later + soon, Operation::Start(deployment));
                 self.operate(at + later * 2, Operation::ForgetMissingVolumes);
@@ -112,12 +115,13 @@ impl Script {
                 self.operate(at + later * 2, Operation::Join(host));
             }
             9 => {
-                self.events.push((at, Event::Inject(Fault::Reinstall(host))));
+                self.events
+                    .push((at, Event::Inject(FaultKind::Reinstall.on(host, Duration::ZERO))));
                 self.operate(at + later, Operation::Avail(host, Availability::Leaving, true));
                 self.operate(at + later * 2, Operation::Join(host));
             }
             10 => self.operate(at, Operation::Join(host)),
-            11 => self.events.push((at, Event::Inject(Fault::Crash(host, true, later * 3)))),
+            11 => self.events.push((at, Event::Inject(FaultKind::SilentHost.on(host, later * 3)))),
             12 => self.operate(at, Operation::RemoveVolume(deployment, source)),
             _ => self.operate(at, Operation::AdoptSpare(deployment, source)),
         }

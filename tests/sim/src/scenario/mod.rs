@@ -4,22 +4,24 @@
 //! hosts and deployments by number.
 
 mod data;
-mod fault;
 mod layout;
 mod operation;
 
 use std::{fmt, time::Duration};
 
-pub use fault::Fault;
 pub use layout::{ClientMachine, DataName, DataService, DataSource, Layout, SERVICES};
 pub use operation::{Deployment, Image, Operation, Recipe};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
+
+use crate::fault::{Fault, FaultKind};
 
 /// A cluster with its operations and faults.
 #[derive(Debug, Clone)]
 pub struct Scenario {
     /// The seed.
     pub seed: u64,
+    /// True if it changes the mounts of two deployments, instead of running all kinds of workloads.
+    pub is_of_data: bool,
     /// The number of hosts whose nodes form the initial cluster.
     pub members: usize,
     /// The number of all hosts.
@@ -51,7 +53,9 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Operate(operation, through) => write!(f, "{operation:?} through {through}"),
-            Self::Inject(fault) => write!(f, "{fault:?}"),
+            Self::Inject(fault) => {
+                write!(f, "{:?} on {} for {:?}", fault.kind, fault.host, fault.time)
+            }
             Self::BackUp | Self::Restore(_) => write!(f, "{self:?}"),
         }
     }
@@ -67,17 +71,27 @@ impl Scenario {
     /// Derives the scenario of a seed.
     #[must_use]
     pub fn of(seed: u64) -> Self {
-        let mut scenario =
-            if Self::is_about_data(seed) { data::scenario(seed) } else { Self::of_workloads(seed) };
-        scenario.events.extend(labelled(seed, scenario.hosts, scenario.length));
-        scenario.events.sort_by_key(|(at, _)| *at);
-        scenario
+        let is_about_data = Self::is_about_data(seed);
+        let scenario =
+            if is_about_data { data::scenario(seed) } else { Self::of_workloads(seed, None) };
+        scenario.complete()
     }
 
-    fn of_workloads(seed: u64) -> Self {
+    /// Derives a scenario about workloads for hosts that it shares with others.
+    pub(crate) fn for_hosts(seed: u64, hosts: usize) -> Self {
+        Self::of_workloads(seed, Some(hosts)).complete()
+    }
+
+    fn complete(mut self) -> Self {
+        self.events.extend(labelled(self.seed, self.hosts, self.length));
+        self.events.sort_by_key(|(at, _)| *at);
+        self
+    }
+
+    fn of_workloads(seed: u64, hosts: Option<usize>) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let members = rng.random_range(1..=7);
-        let hosts = (members + rng.random_range(0..=2)).min(8);
+        let hosts = hosts.unwrap_or((members + rng.random_range(0..=2)).min(8));
         let slow = rng.random_range(1..=20);
         let length = Duration::from_secs(rng.random_range(40..=120));
         // Seeds differ in the rate of operations and faults.
@@ -100,6 +114,7 @@ impl Scenario {
         events.extend(break_disks(seed, hosts, length));
         Self {
             seed,
+            is_of_data: false,
             members,
             hosts,
             snapshots: (every, every / 4),
@@ -161,7 +176,8 @@ fn break_disks(seed: u64, hosts: usize, length: Duration) -> Vec<(Duration, Even
     let mut rng = StdRng::seed_from_u64(seed.rotate_left(32));
     let mut at = span(&mut rng, 2_000, 15_000);
     while at < length {
-        let fault = Fault::BrokenDisk(rng.random_range(0..hosts), span(&mut rng, 50, 12_000));
+        let fault =
+            FaultKind::BrokenDisk.on(rng.random_range(0..hosts), span(&mut rng, 50, 12_000));
         events.push((at, Event::Inject(fault)));
         at += span(&mut rng, 2_000, 25_000);
     }
@@ -169,7 +185,7 @@ fn break_disks(seed: u64, hosts: usize, length: Duration) -> Vec<(Duration, Even
 }
 
 /// Returns a random choice by weight.
-fn weighted<T: Copy>(rng: &mut StdRng, choices: &[(u32, T)]) -> T {
+pub(crate) fn weighted<T: Copy>(rng: &mut StdRng, choices: &[(u32, T)]) -> T {
     let mut drawn = rng.random_range(0..choices.iter().map(|(weight, _)| weight).sum());
     for (weight, choice) in choices {
         match drawn.checked_sub(*weight) {
@@ -181,7 +197,7 @@ fn weighted<T: Copy>(rng: &mut StdRng, choices: &[(u32, T)]) -> T {
 }
 
 /// Returns a random time between these bounds in milliseconds.
-fn span(rng: &mut StdRng, least: u64, most: u64) -> Duration {
+pub(crate) fn span(rng: &mut StdRng, least: u64, most: u64) -> Duration {
     Duration::from_millis(rng.random_range(least..=most))
 }
 
@@ -213,6 +229,8 @@ mod tests {
         }
         assert_eq!(sizes.into_iter().collect::<Vec<_>>(), [1, 2, 3, 4, 5, 6, 7]);
         assert!(kinds.remove("BackUp") && kinds.remove("Restore"));
-        assert_eq!(kinds.len(), Operation::KINDS + Fault::KINDS, "{kinds:?}");
+        // The other kinds of faults need a working cluster.
+        let overlapping_faults = 25;
+        assert_eq!(kinds.len(), Operation::KINDS + overlapping_faults, "{kinds:?}");
     }
 }

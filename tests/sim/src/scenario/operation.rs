@@ -41,6 +41,13 @@ impl Deployment {
     /// The deployments of scenarios about data.
     pub const WITH_DATA: [Self; 2] = [Self::Prod, Self::Staging];
 
+    /// Returns whether scenarios have a deployment of this name.
+    #[must_use]
+    pub fn exists(name: &str) -> bool {
+        let mut all = Self::ALL.into_iter().chain(Self::WITH_DATA).chain([Self::Timed, Self::Wiki]);
+        all.any(|own| own.name() == name)
+    }
+
     /// Returns the name.
     #[must_use]
     pub const fn name(self) -> &'static str {

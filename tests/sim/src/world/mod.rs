@@ -1,23 +1,25 @@
-//! Contains the simulated cluster, the operations on it, and its committed log.
+//! Runs the hosts under faults, and checks the invariants and the ledger while time passes.
 //!
-//! It applies the events of a scenario and provides everything that the invariants check. It checks nothing itself.
+//! All workloads of a seed share one world. It follows the committed log and the engines, so that
+//! the checks apply whatever a workload does.
 
 pub mod acks;
 pub mod data;
-pub mod heal;
-mod inject;
+mod fault_steps;
+mod faults;
 mod joins;
+mod losses;
 pub mod manifest;
 mod narration;
 pub mod observer;
 pub mod operate;
+mod repair;
 pub mod restore;
-mod settled;
-pub mod streams;
+mod round;
+mod time;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::Path,
     sync::Arc,
     time::Duration,
 };
@@ -25,11 +27,9 @@ use std::{
 use jaco_engine::testing::{
     Cluster, Host, Replay,
     cluster::{EPOCH, host_name},
-    network::NetworkConditions,
-    replay::{EntryContent, ReplayError, ReplayedEntry},
+    replay::{EntryContent, ReplayedEntry},
 };
-use jaco_model::model::{ContainerSpec, NodeId};
-use jaco_raft::raft::RaftTiming;
+use jaco_model::model::{Availability, ContainerSpec, NodeId};
 use jaco_runtime::{
     container::{Container, ContainerRequest, ContainerRuntime as _, Labels, label},
     testing::FakeRuntime,
@@ -37,46 +37,33 @@ use jaco_runtime::{
 use jaco_state::state::State;
 use tokio::{sync::mpsc, time::Instant};
 
+pub use self::round::{Round, Upheaval};
 use self::{
     acks::Fact,
     data::{commands::OperationLog, manifest::IMAGE_WITH_VOLUME, tokens::DataToken},
-    inject::Undo,
+    fault_steps::FaultStep,
     joins::JoinHistory,
     observer::EngineObserver,
     operate::{Answer, Operator, host_of},
     restore::Recovery,
-    streams::Streams,
 };
+pub(crate) use self::{repair::REPAIR_INTERVAL, time::CHECK_INTERVAL};
 use crate::{
+    invariants::{Checked, Invariants, Violation},
+    ledger::Ledger,
     sabotage::Sabotage,
-    scenario::{DataSource, Operation, Scenario},
+    scenario::{DataSource, Operation},
+    site::{ClusterBackup, FOREIGN_CLUSTER, Site, SitePlan},
     trace::Trace,
-    upgrade::{Upgrade, UpgradePlan},
 };
 
-/// An error of the simulation itself.
-#[derive(Debug, thiserror::Error)]
-pub enum WorldError {
-    /// A committed entry cannot be read.
-    #[error("a committed entry cannot be read")]
-    Replay(#[from] ReplayError),
-    /// A backup cannot be written or restored.
-    #[error("a backup cannot be written or restored")]
-    Backup(#[from] jaco_backup::BackupError),
-    /// A node does not start.
-    #[error("the node of host {host} does not start")]
-    Start {
-        /// The host.
-        host: usize,
-        /// The cause.
-        source: jaco_engine::NodeError,
-    },
-}
+/// Called whenever the hosts may have changed, to play a workload's containers or clients.
+type Player = Box<dyn Fn(&World)>;
 
-/// A cluster and its history.
+/// The hosts, their history and their checks.
 pub struct World {
     /// The hosts.
-    pub cluster: Cluster,
+    pub site: Site,
     /// The committed log.
     pub replay: Replay,
     /// The acknowledged writes with their times.
@@ -89,145 +76,152 @@ pub struct World {
     pub operations: OperationLog,
     /// The progress from a backup to the restored cluster.
     pub recovery: Recovery,
-    /// The nodes that are held at the last release.
-    pub(crate) upgrade: Upgrade,
+    /// False if frozen daemons stay frozen, as under a service manager other than systemd.
+    pub has_watchdog: bool,
+    pub(crate) ledger: Ledger,
+    pub(crate) round: Round,
+    /// The number of faults so far, which tells whether one has disturbed some work.
+    pub(crate) fault_count: u32,
+    /// The backup that an old restore uses. It may be restored several times.
+    pub(crate) old_backup: Option<ClusterBackup>,
+    /// The names of the containers that a fault has ended with status 0.
+    pub(crate) exited: Vec<String>,
+    pub(crate) sabotage: Option<Sabotage>,
+    invariants: Invariants,
+    players: Vec<Player>,
     /// The committed state with the highest index so far.
     newest: Arc<State>,
-    /// The streams between nodes, in scenarios about data.
-    streams: Option<Streams>,
     joins: Arc<JoinHistory>,
-    began: Instant,
-    hosts: usize,
     observer: Arc<EngineObserver>,
     /// The highest commit index that each host's node has reported.
     commits: Vec<u64>,
-    undo: Vec<(Instant, Undo)>,
+    fault_steps: Vec<(Instant, FaultStep)>,
     answers: (mpsc::UnboundedSender<Reply>, mpsc::UnboundedReceiver<Reply>),
     /// The voters in the committed log; two sets during a change.
     voters: Vec<BTreeSet<NodeId>>,
-    /// The minimum and maximum delay of messages without faults.
-    delay: (Duration, Duration),
     /// A host that has lost its disk and has not joined again.
     reinstalled: Option<usize>,
-    /// The containers whose health check was made to fail, with their engines.
-    ailing: Vec<(FakeRuntime, String)>,
-    /// The names of the containers that a fault has ended with status 0.
-    exited: Vec<String>,
     /// The containers of each host at the last check.
     containers: Vec<Vec<Container>>,
-    sabotage: Option<Sabotage>,
 }
 
 type Reply = (usize, Answer);
 
 impl World {
-    /// Creates the cluster of a scenario, without faults.
-    ///
-    /// # Errors
-    /// [`WorldError::Start`].
-    pub async fn of(
-        root: &Path,
-        scenario: &Scenario,
-        sabotage: Option<Sabotage>,
-        trace: Trace,
-    ) -> Result<Self, WorldError> {
+    /// Starts the hosts of a plan, without faults.
+    pub async fn create(plan: SitePlan, sabotage: Option<Sabotage>, trace: Trace) -> Self {
         let observer = Arc::new(EngineObserver::new(sabotage));
-        let (snapshot_every, keep) = scenario.snapshots;
-        let timing = RaftTiming { snapshot_every, keep, ..RaftTiming::default() };
-        let mut cluster =
-            Cluster::new(root, scenario.seed).timing(timing).observer(observer.clone());
-        cluster
-            .network()
-            .set_conditions(NetworkConditions { delay: scenario.delay, lost_permille: 0 });
-        let streams = Scenario::is_about_data(scenario.seed).then(Streams::default);
-        for at in 0..scenario.hosts {
-            cluster.add_host();
-            if let Some(streams) = &streams {
-                cluster.set_peers(at, streams.peers_of(&host_name(at)));
-            }
-        }
-        let plan = UpgradePlan::draw(scenario.seed, scenario.length);
-        let upgrade = Upgrade::begin(plan, &mut cluster, scenario.members);
-        cluster = cluster.with_members(scenario.members).await;
+        let hosts = plan.hosts;
+        let prepare = |cluster: Cluster| cluster.observer(observer.clone());
+        let site = Box::pin(Site::start_with(plan, prepare)).await;
+
         let mut world = Self {
-            cluster,
+            site,
             replay: Replay::default(),
             acks: Vec::new(),
             trace,
             attempts: BTreeMap::new(),
             operations: OperationLog::default(),
             recovery: Recovery::default(),
-            upgrade,
+            has_watchdog: true,
+            ledger: Ledger::default(),
+            round: Round::default(),
+            fault_count: 0,
+            old_backup: None,
+            exited: Vec::new(),
+            sabotage,
+            invariants: Invariants::all(),
+            players: Vec::new(),
             newest: Arc::default(),
-            streams,
             joins: Arc::default(),
-            began: Instant::now(),
-            hosts: scenario.hosts,
             observer,
-            commits: vec![0; scenario.hosts],
-            undo: Vec::new(),
+            commits: vec![0; hosts],
+            fault_steps: Vec::new(),
             answers: mpsc::unbounded_channel(),
             voters: Vec::new(),
-            delay: scenario.delay,
             reinstalled: None,
-            ailing: Vec::new(),
-            exited: Vec::new(),
             containers: Vec::new(),
-            sabotage,
         };
-        for at in 0..scenario.hosts {
-            world.start(at).await?;
-            let host = world.cluster.host(at);
+        for at in 0..hosts {
+            world.start(at).await;
+            let host = world.site.cluster.host(at);
             add_foreign_containers(host.engine()).await;
             host.engine().image_declares(IMAGE_WITH_VOLUME, DataSource::Anonymous.target());
             world.observer.watch(host.name().as_str(), host.engine());
             host.disk().set_lies(sabotage == Some(Sabotage::ForgetfulDisks));
         }
-        world.update_memberships();
-        Ok(world)
+        world.follow_hosts();
+        world
     }
 
     /// Returns the simulated time since the start.
     #[must_use]
     pub fn now(&self) -> Duration {
-        self.began.elapsed()
+        self.site.elapsed()
+    }
+
+    pub(crate) fn add_player(&mut self, player: impl Fn(&Self) + 'static) {
+        self.players.push(Box::new(player));
+    }
+
+    /// Lets the invariants look at the world of which they are a part.
+    pub(crate) fn with_invariants<T>(
+        &mut self,
+        act: impl FnOnce(&mut Invariants, &Self) -> T,
+    ) -> T {
+        let mut invariants = std::mem::take(&mut self.invariants);
+        let result = act(&mut invariants, self);
+        self.invariants = invariants;
+        result
+    }
+
+    /// Tells the invariants of a fault or an operation, before any node reacts.
+    pub(crate) fn tell_invariants(&mut self) {
+        self.with_invariants(Invariants::fault_injected);
     }
 
     /// Lists the containers of all hosts once for all invariants, because engines copy them.
     pub fn list_containers(&mut self) {
-        let hosts = self.cluster.hosts().iter();
+        let hosts = self.site.cluster.hosts().iter();
         self.containers = hosts.map(|host| host.engine().containers()).collect();
     }
 
     /// Returns the hosts with their containers at the last check.
     pub fn hosts_with_containers(&self) -> impl Iterator<Item = (&Host, &[Container])> {
-        self.cluster.hosts().iter().zip(self.containers.iter().map(Vec::as_slice))
+        self.site.cluster.hosts().iter().zip(self.containers.iter().map(Vec::as_slice))
     }
 
-    /// Updates the observer because nodes join and leave by themselves.
-    pub fn update_memberships(&mut self) {
-        for host in self.cluster.hosts() {
+    /// Updates whatever depends on the hosts, because nodes also join and leave by themselves.
+    pub(crate) fn follow_hosts(&mut self) {
+        for host in self.site.cluster.hosts() {
             self.observer.update_memberships(host.name().as_str(), host.membership().as_ref());
         }
-        self.update_streams();
-        if let Some(at) = self.reinstalled
-            && self.cluster.host(at).membership().is_some()
-        {
-            self.reinstalled = None;
+        self.site.connect();
+        self.site.note_joins();
+        self.reinstalled.take_if(|at| self.site.cluster.host(*at).membership().is_some());
+        for play in &self.players {
+            play(self);
         }
     }
 
-    /// Starts the node of a host.
-    pub(crate) async fn start(&mut self, at: usize) -> Result<(), WorldError> {
+    /// Starts the node of a host, unless it runs.
+    async fn start(&mut self, at: usize) {
         // The end of that fault starts the node.
         if self.has_broken_disk(at) {
-            return Ok(());
+            return;
         }
-        let started = self.cluster.start(at).await;
-        started.map_err(|source| WorldError::Start { host: at, source })?;
-        let host = self.cluster.host(at);
+        self.site.switch_on(at).await;
+        let host = self.site.cluster.host(at);
         self.observer.update_memberships(host.name().as_str(), host.membership().as_ref());
-        Ok(())
+    }
+
+    /// Joins a host as a new node. It keeps its volumes and its backups.
+    pub(crate) async fn join(&mut self, at: usize) {
+        self.note(format_args!("{} joins", host_name(at)));
+        self.commits[at] = 0;
+        let result = self.site.join(at).await;
+        self.accept(result);
+        self.switch_on(at).await;
     }
 
     /// Starts an operation through the node of a host.
@@ -236,7 +230,7 @@ impl World {
             Recovery::Restored(first) if self.is_in_former_cluster(through) => first,
             _ => through,
         };
-        let alive = |at: usize| self.cluster.node(at).is_some();
+        let alive = |at: usize| self.site.cluster.node(at).is_some();
         if !alive(through) {
             return self.note(format_args!("{operation:?}: no answer from {through}"));
         }
@@ -244,10 +238,10 @@ impl World {
         let answers = self.answers.0.clone();
         let there = host_of(&operation).filter(|at| alive(*at));
         let operator = Operator {
-            through: self.cluster.client(through),
-            there: there.map(|at| self.cluster.client(at)),
+            through: self.site.cluster.client(through),
+            there: there.map(|at| self.site.cluster.client(at)),
             node: host_name(through),
-            hosts: self.hosts,
+            hosts: self.site.plan.hosts,
             joins: Arc::clone(&self.joins),
             former_members: self.list_former_members(),
             missing_volumes: self.list_missing_volumes(),
@@ -292,30 +286,39 @@ impl World {
     }
 
     /// Applies the entries that were committed since the last call, and returns them.
-    ///
-    /// # Errors
-    /// [`WorldError::Replay`].
-    pub fn follow(&mut self) -> Result<Vec<ReplayedEntry>, WorldError> {
-        for (known, host) in self.commits.iter_mut().zip(self.cluster.hosts()) {
+    fn follow_log(&mut self) -> Checked<Vec<ReplayedEntry>> {
+        for (known, host) in self.commits.iter_mut().zip(self.site.cluster.hosts()) {
             let commit = host.status().filter(|s| s.initialized).map_or(0, |s| s.commit);
             *known = commit.max(*known);
         }
         let mut steps = Vec::new();
         if self.is_restored() {
-            let states = self.cluster.hosts().iter().filter_map(Host::state);
+            let states = self.site.cluster.hosts().iter().filter_map(Host::state);
             let newest = states.chain([self.newest_state()]).max_by_key(|state| state.index());
-            self.newest = newest.unwrap_or_default();
+            self.set_newest(newest.unwrap_or_default());
             return Ok(steps);
         }
         while let Some(entry) = self.committed(self.replay.next()) {
-            let step = self.replay.apply(entry)?;
+            let step = self.replay.apply(entry).map_err(|error| Violation {
+                invariant: "every committed entry can be read",
+                what: format!("{error:?}"),
+            })?;
             if let EntryContent::Members { voters, .. } = &step.content {
                 self.voters.clone_from(voters);
             }
             steps.push(step);
         }
-        self.newest = self.replay.newest();
+        self.set_newest(self.replay.newest());
         Ok(steps)
+    }
+
+    fn set_newest(&mut self, state: Arc<State>) {
+        let is_gone =
+            |id| state.node(id).is_none_or(|node| node.availability == Availability::Leaving);
+        if self.newest.nodes().any(|node| is_gone(node.id)) {
+            self.round.upheavals.insert(Upheaval::Loss);
+        }
+        self.newest = state;
     }
 
     /// Returns the newest committed state, also after a restore.
@@ -327,8 +330,8 @@ impl World {
     /// Returns the host of the leader. After a restore, the former cluster may have one too.
     #[must_use]
     pub fn leader(&self) -> Option<usize> {
-        let leads = |at: &usize| self.cluster.host(*at).status().is_some_and(|s| s.is_leader);
-        (0..self.hosts).filter(leads).find(|at| !self.is_in_former_cluster(*at))
+        let leads = |at: &usize| self.site.cluster.host(*at).status().is_some_and(|s| s.is_leader);
+        self.site.hosts().filter(leads).find(|at| !self.is_in_former_cluster(*at))
     }
 
     /// Returns whether a fault has deleted the volume with this token.
@@ -339,12 +342,12 @@ impl World {
 
     /// Updates which operations are under way.
     pub fn retire_operations(&mut self) {
-        self.operations.retire_completed(self.began.elapsed(), &self.newest);
+        self.operations.retire_completed(self.site.elapsed(), &self.newest);
     }
 
     /// Returns a committed entry from the disk of any node that knows that it is committed.
     fn committed(&self, index: u64) -> Option<jaco_engine::testing::disk::Entry> {
-        let knows = self.commits.iter().zip(self.cluster.hosts());
+        let knows = self.commits.iter().zip(self.site.cluster.hosts());
         knows.filter(|(commit, _)| **commit >= index).find_map(|(_, h)| h.disk().entry(index))
     }
 
@@ -357,13 +360,13 @@ impl World {
                 c.labels.get(label::CLUSTER).is_some_and(|c| !foreign(c)) && c.status.is_alive()
             })
         };
-        let mut found = self.cluster.hosts().iter().enumerate();
+        let mut found = self.site.cluster.hosts().iter().enumerate();
         let Some((at, container)) = found.find_map(|(at, host)| Some((at, ours(host)?))) else {
             return;
         };
-        let other = (at + 1) % self.hosts;
+        let other = (at + 1) % self.site.plan.hosts;
         let request = bare(format!("{}-copy", container.name), container.labels, "app:1");
-        let engine = self.cluster.host(other).engine().clone();
+        let engine = self.site.cluster.host(other).engine().clone();
         if other != at
             && let Ok(id) = engine.foreign(request).await
         {
@@ -387,9 +390,6 @@ fn attempt(operation: &Operation) -> Option<String> {
         _ => None,
     }
 }
-
-/// The label of containers that belong to another cluster.
-pub const FOREIGN_CLUSTER: &str = "00000000-0000-0000-0000-0000000000ff";
 
 /// Prepares an engine with images and with containers that JACO must not touch.
 async fn add_foreign_containers(engine: &FakeRuntime) {

@@ -1,19 +1,27 @@
 //! Writes what happens in the world to the trace.
 
 use jaco_engine::testing::{engine::Act, replay::ReplayedEntry};
+use jaco_model::model::COPIES_VOLUME_PREFIX;
 
 use super::{World, observer::ObservedAct};
 
 impl World {
     /// Records an event.
     pub fn note(&mut self, what: std::fmt::Arguments<'_>) {
-        self.trace.note(self.began.elapsed(), what);
+        self.trace.note(self.site.elapsed(), what);
+    }
+
+    /// Notes the refusal of a request, or returns its result.
+    pub(crate) fn accept<T>(&mut self, result: Result<T, jaco_client::Error>) -> Option<T> {
+        result.inspect_err(|error| self.note(format_args!("  refused: {error}"))).ok()
     }
 
     /// Returns the actions of nodes on their engines since the last call.
     pub fn observed_acts(&mut self) -> Vec<ObservedAct> {
         let observed_acts = self.observer.take();
-        for seen in observed_acts.iter().filter(|s| s.done) {
+        // Nodes make sure of the volume for their copies before each use.
+        let is_routine = |seen: &ObservedAct| matches!(&seen.act, Act::CreateVolume(name) if name.starts_with(COPIES_VOLUME_PREFIX));
+        for seen in observed_acts.iter().filter(|seen| seen.done && !is_routine(seen)) {
             self.trace.note(seen.at, format_args!("{} {:?}", seen.host, shown(seen)));
         }
         observed_acts
@@ -25,7 +33,7 @@ impl World {
             return;
         }
         let mut line = format!("log at {}", self.replay.next());
-        for host in self.cluster.hosts() {
+        for host in self.site.cluster.hosts() {
             let name = host.name();
             let status = host.status();
             line += &status.map_or_else(

@@ -1,9 +1,11 @@
 //! Runs each incident, and each kind of ordinary work, under the invariants of reports.
 
 use jaco_sim::{
-    reports::{Defect, Incident, Project, ReportsRun, Work},
+    site::SitePlan,
     trace::Trace,
     upgrade::UpgradePlan,
+    workloads::reports::{Defect, Incident, Project, ReportsWorkload, Work},
+    world::World,
 };
 use rand::{SeedableRng as _, rngs::StdRng};
 
@@ -15,18 +17,18 @@ const PROJECT: Project = Project {
     has_copy: false,
 };
 
-async fn start(project: Project) -> ReportsRun {
-    Box::pin(ReportsRun::start(
-        StdRng::seed_from_u64(1),
-        project,
-        UpgradePlan::Finished,
-        Trace::new(true),
-    ))
-    .await
+async fn start(project: Project) -> (World, ReportsWorkload) {
+    let plan = SitePlan { has_traffic: true, ..SitePlan::new(1, UpgradePlan::Finished) };
+    let mut world = World::create(plan, None, Trace::new(true)).await;
+    world.prepare_backups().await.unwrap();
+    let shop =
+        ReportsWorkload::set_up(&mut world, StdRng::seed_from_u64(1), project).await.unwrap();
+    (world, shop)
 }
 
 async fn check(project: Project, incident: Incident, futile: Option<Work>) {
-    Box::pin(start(project).await.check_incident(incident, futile)).await.unwrap();
+    let (mut world, mut shop) = start(project).await;
+    Box::pin(shop.run_in(&mut world).check_incident(incident, futile)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -43,7 +45,8 @@ async fn a_restart_hides_no_outage() {
 
 #[tokio::test(start_paused = true)]
 async fn the_advice_after_a_rollback_keeps_the_good_release() {
-    let mut run = start(PROJECT).await;
+    let (mut world, mut shop) = start(PROJECT).await;
+    let mut run = shop.run_in(&mut world);
     run.check_work(Work::Deploy).await.unwrap();
     Box::pin(run.check_incident(Incident::BadRelease(Defect::Crash), None)).await.unwrap();
 }
@@ -71,7 +74,9 @@ async fn the_remedies_for_a_lost_host_bring_its_database_back() {
 
 #[tokio::test(start_paused = true)]
 async fn ordinary_work_and_twenty_good_releases_report_nothing() {
-    let mut run = start(Project { has_copy: true, has_schedule: true, ..PROJECT }).await;
+    let (mut world, mut shop) =
+        start(Project { has_copy: true, has_schedule: true, ..PROJECT }).await;
+    let mut run = shop.run_in(&mut world);
     for work in Work::ALL.into_iter().chain([Work::Deploy; 19]) {
         Box::pin(run.check_work(work)).await.unwrap();
     }

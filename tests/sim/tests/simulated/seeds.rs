@@ -3,6 +3,7 @@
 use std::{ops::RangeInclusive, path::Path, process::Command};
 
 use jaco_sim::{
+    mix::Feature,
     runner::{RunKind, SeedPlan, run_all, run_one},
     sabotage::Sabotage,
     scenario::Scenario,
@@ -39,64 +40,52 @@ const FOUND_DATA_BUGS: [u64; 19] = [
     3_337_734_363, // a lost response to a join after a restore
 ];
 
-/// Some seeds of the ledger. A seed is another run whenever the operator learns a command.
-const LEDGER_SEEDS: RangeInclusive<u64> = 1..=12;
+/// Runs the first seeds of a kind. Such a seed is another run whenever a workload learns something.
+fn check_first(count: u64, kind: RunKind) {
+    for seed in 1..=count {
+        let ran = run_one(program(), seed, kind).unwrap();
+        assert!(ran.ok, "seed {seed}: {}", ran.output);
+    }
+}
+
+#[test]
+fn mixed_workloads_hold_for_the_first_seeds() {
+    check_first(8, RunKind::default());
+}
 
 #[test]
 fn the_ledger_holds_for_the_first_seeds() {
-    for seed in LEDGER_SEEDS {
-        let ran = run_one(program(), seed, RunKind::Ledger).unwrap();
-        assert!(ran.ok, "seed {seed}: {}", ran.output);
-    }
+    check_first(12, Feature::Ledger.into());
 }
 
 #[test]
 fn failovers_do_no_harm_in_the_first_seeds() {
-    // A drained node is activated before it has booted; the fence kills beside an engine that hangs.
-    for seed in (1..=20).chain([100_024, 100_025]) {
-        let ran = run_one(program(), seed, RunKind::Failover).unwrap();
-        assert!(ran.ok, "seed {seed}: {}", ran.output);
-    }
+    check_first(22, Feature::Failover.into());
 }
 
 #[test]
 fn the_reports_are_true_in_the_first_seeds() {
-    for seed in 1..=20 {
-        let ran = run_one(program(), seed, RunKind::Reports).unwrap();
-        assert!(ran.ok, "seed {seed}: {}", ran.output);
-    }
+    check_first(20, Feature::Reports.into());
 }
 
 #[test]
 fn clients_find_the_cluster_in_the_first_seeds() {
-    // In seed 7320112, a rival's last change of the DNS records comes just before a verification.
-    for seed in (1..=20).chain([7_320_112]) {
-        let ran = run_one(program(), seed, RunKind::Edge).unwrap();
-        assert!(ran.ok, "seed {seed}: {}", ran.output);
-    }
+    check_first(21, Feature::Edge.into());
 }
 
 #[test]
 fn each_commit_is_applied_once_in_the_first_seeds() {
-    // In seed 14, a build ends after its node's data has been deleted.
-    for seed in (1..=6).chain([14]) {
-        let ran = run_one(program(), seed, RunKind::Repos).unwrap();
-        assert!(ran.ok, "seed {seed}: {}", ran.output);
-    }
+    check_first(7, Feature::Repos.into());
 }
 
 #[test]
 fn harmful_updates_are_undone_in_the_first_seeds() {
-    // In seed 1015, the rollout completes although the application has damaged its database.
-    for seed in (1..=6).chain([1015]) {
-        let ran = run_one(program(), seed, RunKind::Updates).unwrap();
-        assert!(ran.ok, "seed {seed}: {}", ran.output);
-    }
+    check_first(7, Feature::Updates.into());
 }
 
 #[test]
 fn a_safety_point_that_was_taken_is_logged_as_a_success() {
-    let arguments = ["--updates", "--seed=1015", "--log=jaco_engine::node::transfers=info"];
+    let arguments = ["--updates", "--seed=1", "--log=jaco_engine::node::transfers=info"];
     let output = Command::new(program()).args(arguments).output().unwrap();
     let log = String::from_utf8_lossy(&output.stdout);
 
@@ -106,6 +95,10 @@ fn a_safety_point_that_was_taken_is_logged_as_a_success() {
 
 fn program() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_jaco-sim"))
+}
+
+fn with_sabotage(sabotage: Sabotage) -> RunKind {
+    RunKind { sabotage: Some(sabotage), ..Feature::Services.into() }
 }
 
 /// Returns the result of a run: the violated invariant and the hash of all events.
@@ -118,7 +111,7 @@ fn verdict(output: &str) -> Vec<&str> {
 fn caught(sabotage: Sabotage, seeds: RangeInclusive<u64>) -> (u64, String) {
     let is_about_data = matches!(sabotage, Sabotage::IgnoredHazards | Sabotage::EmptiedVolumes);
     for seed in seeds.clone().filter(|seed| Scenario::is_about_data(*seed) == is_about_data) {
-        let ran = run_one(program(), seed, RunKind::Faults(Some(sabotage))).unwrap();
+        let ran = run_one(program(), seed, with_sabotage(sabotage)).unwrap();
         if !ran.ok {
             return (seed, ran.output);
         }
@@ -131,11 +124,11 @@ fn caught(sabotage: Sabotage, seeds: RangeInclusive<u64>) -> (u64, String) {
 fn breaks(sabotage: Sabotage, seeds: RangeInclusive<u64>, promise: &str) {
     let (seed, output) = caught(sabotage, seeds);
     assert!(output.contains(&format!("BROKEN {promise}")), "{output}");
-    let again = run_one(program(), seed, RunKind::Faults(Some(sabotage))).unwrap();
+    let again = run_one(program(), seed, with_sabotage(sabotage)).unwrap();
     assert_eq!(verdict(&again.output), verdict(&output), "seed {seed} replays");
     if !FIRST_SEEDS.contains(&seed) {
         assert!(
-            run_one(program(), seed, RunKind::Faults(None)).unwrap().ok,
+            run_one(program(), seed, Feature::Services.into()).unwrap().ok,
             "seed {seed} holds without it"
         );
     }
@@ -150,7 +143,7 @@ fn the_first_seeds_hold() {
         time: None,
         jobs: 1,
         keep_going: true,
-        kind: RunKind::Faults(None),
+        kind: Feature::Services.into(),
     };
     let summary = run_all(&plan, |_| ()).unwrap();
     assert_eq!(summary.ran, FIRST_SEEDS.count() as u64);
@@ -160,7 +153,7 @@ fn the_first_seeds_hold() {
 #[test]
 fn seeds_that_found_something_hold() {
     for seed in FOUND_SOMETHING.into_iter().chain(FOUND_DATA_BUGS) {
-        let ran = run_one(program(), seed, RunKind::Faults(None)).unwrap();
+        let ran = run_one(program(), seed, Feature::Services.into()).unwrap();
         assert!(ran.ok, "{}", ran.output);
     }
 }

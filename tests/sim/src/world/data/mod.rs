@@ -1,9 +1,7 @@
 //! Adds data to the simulation: tokens for the storage of the hosts, manifests that mount it, and a record of the commands
 //! that may change it.
 
-pub(super) mod breakable;
 pub mod commands;
-pub(super) mod inventory;
 pub mod manifest;
 pub(super) mod operate;
 pub mod tokens;
@@ -23,7 +21,7 @@ impl World {
         for record in state.volume_records().filter(|r| r.confirmed && !r.volume.removing) {
             let name = &record.volume.name.to_string();
             let node = state.node(record.volume.node);
-            let mut hosts = self.cluster.hosts().iter();
+            let mut hosts = self.site.cluster.hosts().iter();
             let host = hosts.find(|host| node.is_some_and(|node| node.name == *host.name()));
             let host = host.filter(|host| {
                 volume_location(name) == name && !host.engine().volume_names().contains(name)
@@ -40,7 +38,7 @@ impl World {
         let mut recorded = Vec::new();
         for row in state.volumes().filter(|row| row.deployment.as_str() == deployment.name()) {
             let node = state.node(row.node).map(|node| &node.name);
-            let host = self.cluster.hosts().iter().find(|host| Some(host.name()) == node);
+            let host = self.site.cluster.hosts().iter().find(|host| Some(host.name()) == node);
             recorded.extend(host.map(|host| (host, &row.name)));
         }
         let Some(&(host, name)) = recorded.get(drawn as usize % recorded.len().max(1)) else {

@@ -6,7 +6,7 @@ use jaco_client::{Apply, MoveOptions};
 use jaco_engine::testing::cluster::host_name;
 use jaco_model::model::TransferPhase;
 use jaco_runtime::{container::RuntimeError, testing::Op};
-use jaco_sim::{run::scratch, world::streams::Streams};
+use jaco_sim::{run::scratch, site::Streams};
 use tokio::time::{Instant, sleep};
 
 use super::support::Sim;

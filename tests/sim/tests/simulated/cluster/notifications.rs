@@ -7,7 +7,7 @@ use jaco_engine::testing::cluster::host_name;
 use jaco_model::model::{
     Availability, NotificationChannel, NotificationKind, ProblemKind, QueuedMessage,
 };
-use jaco_sim::{run::scratch, world::streams::Streams};
+use jaco_sim::{run::scratch, site::Streams};
 use jaco_test_machine::reserve_address;
 use tokio::time::sleep;
 

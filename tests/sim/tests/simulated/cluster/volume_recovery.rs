@@ -6,7 +6,7 @@ use jaco_client::{PromoteOptions, RestoreOptions, VolumeBackupOptions};
 use jaco_engine::testing::cluster::host_name;
 use jaco_model::model::{CopyRole, Span};
 use jaco_runtime::container::ContainerStatus;
-use jaco_sim::{run::scratch, world::streams::Streams};
+use jaco_sim::{run::scratch, site::Streams};
 use tokio::time::{Instant, sleep};
 
 use super::{

@@ -31,10 +31,12 @@ use jaco_model::model::{
     DeploymentName, Intent, MountSource, NodeName, VolumeBackup, VolumeCopy, VolumeTransfer,
 };
 use jaco_runtime::container::{ContainerStatus, label};
-use jaco_sim::{ledger::Site, upgrade::UpgradePlan, world::restore::ClusterBackup};
+use jaco_sim::{
+    site::{ClusterBackup, Site, SitePlan},
+    upgrade::UpgradePlan,
+};
 use jaco_state::state::State;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 use tokio::time::sleep;
 
 const DAY: Duration = Duration::from_hours(24);
@@ -86,7 +88,6 @@ fn assert_warns(applied: &Applied, part: &str) {
 /// Three hosts, on which the deployment `shop` runs.
 struct Shop {
     site: Site,
-    _directory: TempDir,
 }
 
 impl Shop {
@@ -95,9 +96,7 @@ impl Shop {
     }
 
     async fn start_with_seed(seed: u64) -> Self {
-        let directory = tempfile::tempdir().unwrap();
-        let site = Box::pin(Site::start(directory.path(), seed, UpgradePlan::Finished)).await;
-        let shop = Self { site, _directory: directory };
+        let shop = Self { site: Site::start(SitePlan::new(seed, UpgradePlan::Finished)).await };
         shop.wait_until("a whole cluster", |_| shop.site.is_whole()).await;
 
         let key = RecoveryKey::generate().recipient().to_string();

@@ -1,7 +1,6 @@
 //! Tests builds on the cluster.
 
 use jaco_git::testing::FakeOperation;
-use jaco_sim::repos::Disturbance;
 
 use super::*;
 
@@ -59,7 +58,7 @@ async fn each_commit_is_applied_once_in_whichever_phase_the_leader_is_killed() {
         let revision = git.site.state().deployment(&named("shop")).unwrap().revision;
         let commit = git.forge.push("main", &[(DOCKERFILE, &format!("FROM base:{round}"))]);
         wait_for_phase(&git, phase).await;
-        git.disturb(Disturbance::LeaderLost, Duration::from_secs(10)).await;
+        git.switch_off_leader(Duration::from_secs(10)).await;
 
         let is_live = || git.is_idle() && git.stack("shop").active_commit.as_ref() == Some(&commit);
         assert!(git.wait_until(is_live).await, "{phase:?}: {:?}", git.stack("shop"));

@@ -5,16 +5,16 @@ mod harm;
 mod permissions;
 mod pitfalls;
 mod previews;
+mod site;
 mod updates;
 
 use std::{collections::BTreeSet, time::Duration};
 
 use jaco_client::{RepoOptions, SyncOptions};
 use jaco_model::model::{GitCommit, StackState};
-use jaco_sim::{
-    repos::{RepoSite, named},
-    upgrade::UpgradePlan,
-};
+use jaco_sim::{upgrade::UpgradePlan, workloads::named};
+
+use self::site::RepoSite;
 
 /// Simulated time for two polls, and for a problem to be listed.
 const POLLS: Duration = Duration::from_secs(130);

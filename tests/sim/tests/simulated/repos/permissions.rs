@@ -2,7 +2,7 @@
 
 use jaco_client::{Client, ErrorCode, IssueToken};
 use jaco_model::model::Role;
-use jaco_sim::repos::URL;
+use jaco_sim::workloads::repos::URL;
 use jaco_state::state::snapshot;
 
 use super::*;

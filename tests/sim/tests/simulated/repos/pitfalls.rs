@@ -4,7 +4,7 @@ use jaco_git::testing::FakeOperation;
 use jaco_model::model::{
     CommitState, Hazard, NotificationChannel, NotificationKind, ProblemKind, QueuedMessage,
 };
-use jaco_sim::{repos::Disturbance, upgrade::UpgradePlan};
+use jaco_sim::upgrade::UpgradePlan;
 use jaco_state::command::{RepoChange, SyncStep, UpdateRepo};
 
 use super::*;
@@ -204,7 +204,7 @@ async fn a_previous_leader_cannot_deploy_an_older_commit_over_a_newer_one() {
     git.wait_until(|| git.forge.count(FakeOperation::Fetch) > fetches).await;
 
     let newer = git.forge.push("main", &[(SHOP, &render_web(3))]);
-    git.disturb(Disturbance::LeaderCutOff, Duration::from_secs(8)).await;
+    git.isolate_leader(Duration::from_secs(8)).await;
     git.pass(POLLS).await;
     assert_eq!(git.list_applied("shop")[1..], [newer.id]);
 

@@ -3,57 +3,34 @@
 mod rollbacks;
 mod safety_points;
 mod schedules;
+mod site;
 
-use std::{
-    fs,
-    ops::{Deref, DerefMut},
-    time::Duration,
-};
+use std::{fs, time::Duration};
 
 use jaco_client::{
     Client, DataRollback, DataRollbackOptions, Error, ErrorCode, ErrorSubcode, StartedUpdate,
     UpdateOptions, UpdateQuery,
 };
 use jaco_model::model::{ImageUpdate, ImageUpdateState};
-use jaco_sim::{
-    updates::{APPLICATION, DATABASE, FILES, UpdateSite, describe_shop},
-    upgrade::UpgradePlan,
-};
+use jaco_sim::workloads::updates::{APPLICATION, DATABASE, FILES, describe_shop};
 use serde_json::{Value, json};
+
+use self::site::Shop;
 
 const HOUR: Duration = Duration::from_hours(1);
 const DAY: Duration = Duration::from_hours(24);
 
-struct Shop(UpdateSite);
-
-impl Deref for Shop {
-    type Target = UpdateSite;
-    fn deref(&self) -> &UpdateSite {
-        &self.0
-    }
-}
-
-impl DerefMut for Shop {
-    fn deref_mut(&mut self) -> &mut UpdateSite {
-        &mut self.0
-    }
-}
-
 impl Shop {
-    async fn start(jaco: Value) -> Self {
-        Self(Box::pin(UpdateSite::start(1, UpgradePlan::Finished, &jaco)).await)
-    }
-
     fn client(&self) -> Client {
         self.site.client()
     }
 
     async fn settle(&mut self) {
-        assert!(self.wait_until(UpdateSite::is_settled).await, "{}", self.explain());
+        assert!(self.wait_until(Self::is_settled).await, "{}", self.explain());
     }
 
     async fn recover(&mut self) {
-        assert!(self.wait_until(UpdateSite::is_healthy).await, "{}", self.explain());
+        assert!(self.wait_until(Self::is_healthy).await, "{}", self.explain());
     }
 
     async fn try_update(&self, options: UpdateOptions) -> Result<StartedUpdate, Error> {
@@ -70,7 +47,7 @@ impl Shop {
     async fn fail_update(&mut self) {
         let digest = self.publish(APPLICATION);
         self.try_update(UpdateOptions::new()).await.unwrap();
-        let crash = |shop: &UpdateSite| {
+        let crash = |shop: &Self| {
             for (at, container) in shop.list_containers("web") {
                 let engine = shop.site.cluster.host(at).engine();
                 if engine.find_image(&container.id).ends_with(&digest) {

@@ -1,7 +1,7 @@
 //! Tests that a rollback with data undoes an update, whatever has happened since.
 
 use jaco_client::{ForgetVolumeOptions, MoveOptions, PromoteOptions};
-use jaco_sim::updates::DAMAGE;
+use jaco_sim::workloads::updates::DAMAGE;
 
 use super::*;
 
@@ -18,7 +18,10 @@ async fn a_damaged_database_is_one_problem_and_gets_every_row_back() {
 
     let done = shop.roll_back().await;
     assert_eq!(done.restored, 1);
-    assert_eq!(shop.read_rows(), Vec::from_iter((1..=shop.last_row).map(|row| row.to_string())));
+    assert_eq!(
+        shop.read_rows(),
+        Vec::from_iter((1..=shop.moving.last_row.get()).map(|row| row.to_string()))
+    );
     assert_eq!(shop.list_ids("web"), web);
     assert_eq!(shop.read_problem().await, "");
 
@@ -38,7 +41,7 @@ async fn a_promotion_does_not_bring_back_the_damaged_database() {
     shop.update().await;
     let done = shop.roll_back().await;
     shop.client().delete(&shop.shop, false).await.unwrap();
-    let is_deleted = |shop: &UpdateSite| shop.site.state().deployment(&shop.shop).is_none();
+    let is_deleted = |shop: &Shop| shop.site.state().deployment(&shop.shop).is_none();
     assert!(shop.wait_until(is_deleted).await, "{}", shop.explain());
     let data = shop.client().volume("shop/data");
     data.forget(&ForgetVolumeOptions::new()).await.unwrap();
@@ -99,7 +102,7 @@ async fn the_data_follows_a_volume_that_has_moved_since() {
     let rows = shop.read_rows();
     shop.publish(DATABASE);
     shop.update().await;
-    let later = shop.last_row.to_string();
+    let later = shop.moving.last_row.get().to_string();
     let moved = shop.client().volume("shop/data").start_move(&MoveOptions::new()).await.unwrap();
     shop.recover().await;
 
@@ -132,7 +135,7 @@ async fn nothing_starts_on_half_restored_data_and_a_second_attempt_restores_the_
     shop.publish(FILES);
     shop.update().await;
     fs::write(shop.locate_rows("files").unwrap(), "later").unwrap();
-    let later = shop.last_row.to_string();
+    let later = shop.moving.last_row.get().to_string();
 
     shop.try_rollback(None).await.unwrap();
     shop.client().volume("shop/uploads").cancel_transfer().await.unwrap();

@@ -34,7 +34,7 @@ async fn a_failed_copy_keeps_the_new_version_from_starting_and_does_not_blame_it
     shop.update().await;
     shop.recover().await;
 
-    assert_eq!(shop.last_good_row, None);
+    assert_eq!(shop.moving.last_good_row.get(), None);
     assert_eq!(shop.site.state().copies().count(), 0);
     let problem = shop.read_problem().await;
     assert_contains(&problem, "no safety point could be taken: cannot copy shop/uploads");
@@ -125,7 +125,7 @@ async fn an_apply_takes_a_safety_point_if_its_key_or_the_backups_ask_for_it() {
 
 #[tokio::test(start_paused = true)]
 async fn a_deletion_during_an_update_leaves_no_unfinished_copy() {
-    let mut shop = Shop::start(json!({})).await;
+    let shop = Shop::start(json!({})).await;
     shop.publish_harmful(DATABASE);
     shop.try_update(UpdateOptions::new()).await.unwrap();
     let mut states = shop
@@ -140,6 +140,6 @@ async fn a_deletion_during_an_update_leaves_no_unfinished_copy() {
     shop.client().delete(&shop.shop, false).await.unwrap();
     assert!(shop.wait_until(|shop| shop.site.state().deployments().next().is_none()).await);
 
-    assert_eq!((shop.last_good_row, shop.site.state().transfers().count()), (None, 0));
+    assert_eq!((shop.moving.last_good_row.get(), shop.site.state().transfers().count()), (None, 0));
     assert!(shop.site.state().copies().all(|copy| copy.role != CopyRole::Temporary));
 }

@@ -15,17 +15,12 @@ use jaco_model::model::{
 };
 use jaco_raft::clock::Clock as _;
 use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
-use jaco_sim::{
-    failover::{FailoverRun, Incident},
-    trace::Trace,
-    upgrade::UpgradePlan,
-};
+use jaco_sim::fault::FaultKind;
 use jaco_test_machine::reserve_address;
-use rand::{SeedableRng as _, rngs::StdRng};
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::{Shop, database, failing_over, seconds};
+use super::{CheckedDatabase, Shop, database, failing_over, seconds};
 
 impl Shop {
     /// Waits for a failover from a host, and lets its old server write a minute later.
@@ -65,14 +60,11 @@ impl Shop {
 
 #[tokio::test(start_paused = true)]
 async fn the_loss_includes_what_is_written_under_a_frozen_daemon_without_a_watchdog() {
-    let rng = StdRng::seed_from_u64(1);
-    let mut run =
-        Box::pin(FailoverRun::start(rng, seconds(15), UpgradePlan::Finished, Trace::new(true)))
-            .await;
-    run.remove_watchdog();
+    let mut database = CheckedDatabase::start().await;
+    database.world.has_watchdog = false;
 
     for time in [4, 22, 40, 70].map(seconds) {
-        Box::pin(run.check(Incident::FrozenDaemon, time)).await.unwrap();
+        database.go_through(database.aim(FaultKind::FrozenDaemon, time)).await;
     }
 }
 

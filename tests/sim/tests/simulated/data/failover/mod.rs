@@ -11,9 +11,12 @@ use jaco_engine::testing::cluster::host_name;
 use jaco_model::model::{Availability, CopyRole, NodeCondition, NodeName, ReplicaState};
 use jaco_runtime::{ContainerRuntime as _, container::label, testing::Op};
 use jaco_sim::{
-    failover::{FailoverRun, Incident},
+    fault::{Fault, FaultKind},
+    site::SitePlan,
     trace::Trace,
     upgrade::UpgradePlan,
+    workloads::{Workload as _, begin_round, end_round, failover::FailoverWorkload, strike},
+    world::World,
 };
 use rand::{SeedableRng as _, rngs::StdRng};
 use serde_json::{Value, json};
@@ -23,6 +26,40 @@ use super::{Shop, assert_warns, database, pinned};
 
 const fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)
+}
+
+/// A database that fails over after 15 s, under all checks of the simulator.
+struct CheckedDatabase {
+    world: World,
+    workload: FailoverWorkload,
+}
+
+impl CheckedDatabase {
+    async fn start() -> Self {
+        let plan = SitePlan::new(1, UpgradePlan::Finished);
+        let mut world = World::create(plan, None, Trace::new(true)).await;
+        world.prepare_backups().await.unwrap();
+        let workload =
+            FailoverWorkload::set_up(&mut world, StdRng::seed_from_u64(1), seconds(15)).await;
+
+        let mut database = Self { world, workload };
+        begin_round(&mut database.world, &mut [&mut database.workload]).await.unwrap();
+        database
+    }
+
+    /// Returns a fault of its host.
+    fn aim(&self, kind: FaultKind, time: Duration) -> Fault {
+        kind.on(self.workload.find_host(&self.world).unwrap(), time)
+    }
+
+    /// Checks the consequences of a fault, and waits until it could fail over again.
+    async fn go_through(&mut self, fault: Fault) {
+        let Self { world, workload } = self;
+        world.pass(Duration::from_millis(500)).await.unwrap();
+        strike(world, &mut [workload], fault).await.unwrap();
+        end_round(world, &mut [workload]).await.unwrap();
+        begin_round(world, &mut [workload]).await.unwrap();
+    }
 }
 
 fn failing_over() -> Value {
@@ -78,15 +115,17 @@ impl Shop {
 
 #[tokio::test(start_paused = true)]
 async fn no_incident_does_harm_whether_it_is_shorter_or_longer_than_after() {
-    let rng = StdRng::seed_from_u64(1);
-    let mut run =
-        Box::pin(FailoverRun::start(rng, seconds(15), UpgradePlan::Finished, Trace::new(true)))
-            .await;
+    let mut database = CheckedDatabase::start().await;
 
-    for incident in Incident::ALL {
-        for time in [seconds(4), seconds(70)] {
-            Box::pin(run.check(incident, time)).await.unwrap();
+    for time in [seconds(4), seconds(70)] {
+        for at in 0..database.workload.list_faults(&database.world, time).len() {
+            // The last fault may have moved the database.
+            let fault = database.workload.list_faults(&database.world, time)[at];
+            database.go_through(fault).await;
         }
+
+        database.workload.stop(&mut database.world).await;
+        database.go_through(database.aim(FaultKind::PowerLoss, time)).await;
     }
 }
 

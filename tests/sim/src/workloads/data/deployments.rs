@@ -1,0 +1,255 @@
+//! Carries out the commands for deployments.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use jaco_client::{Error, Manifest};
+use jaco_model::model::{CopyRole, DeploymentName, Hazard, Intent};
+
+use super::{
+    operator::{Attempt, Checked, Operator},
+    project::{Project, VOLUMES},
+};
+use crate::{
+    invariants::Violation,
+    ledger::{Writer, backups::DEFAULT_KEEP, files, in_a_week, list_writers, select_volumes},
+    workloads::named,
+};
+
+/// Returns the hazards that the operator confirms when asked. Nobody wants a second database.
+pub(super) fn list_confirmed(error: &Error) -> Vec<Hazard> {
+    let mut hazards = error.hazards();
+    hazards.retain(|hazard| *hazard != Hazard::VolumeShared);
+    hazards
+}
+
+/// What the deletion of a deployment does with its volumes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Deletion {
+    KeepVolumes,
+    Trash,
+    Purge,
+}
+
+impl Operator<'_> {
+    pub(super) fn choose_project(&mut self) -> Project {
+        self.choose(self.own.projects.clone()).expect("there is a project")
+    }
+
+    fn choose_deployment(&mut self) -> Option<DeploymentName> {
+        let name = named::<DeploymentName>(self.choose_project().name);
+        self.world.site.state().deployment(&name).map(|deployment| deployment.name.clone())
+    }
+
+    /// Waits until the replicas of a deployment do what it asks of them, as far as they can.
+    async fn settle(&mut self, name: &DeploymentName) -> Checked {
+        let began = self.world.site.elapsed();
+        self.wait_until(|world| {
+            let state = world.site.state();
+            let mut replicas = state.replicas_of(name);
+            let is_done = replicas.all(|replica| {
+                replica.intent == Intent::Run && replica.is_running() && state.is_current(replica)
+            });
+            is_done || world.now() - began > Duration::from_secs(12)
+        })
+        .await?;
+
+        self.world.ledger.close_expectations(&self.world.site)?;
+        Ok(Attempt::Made)
+    }
+
+    pub(super) async fn apply(&mut self, is_changed: bool) -> Checked {
+        let at = self.choose(0..self.own.projects.len()).expect("there is a project");
+        if is_changed {
+            self.own.projects[at].change(&mut self.own.rng);
+        }
+        let project = self.own.projects[at].clone();
+        self.note(format_args!("apply {}: {}", project.name, project.describe()));
+
+        let client = self.world.site.client();
+        let mut result = client.apply(project.to_apply()).await;
+        if let Err(error) = &result
+            && !list_confirmed(error).is_empty()
+        {
+            self.note(format_args!("  confirmed: {error}"));
+            let allow = list_confirmed(error);
+            result = client.apply(jaco_client::Apply { allow, ..project.to_apply() }).await;
+        }
+        if self.accept(result).is_none() {
+            return Ok(Attempt::Made);
+        }
+
+        for (key, protection) in project.list_volumes() {
+            let keep = protection.keep.unwrap_or(DEFAULT_KEEP);
+            self.world.ledger.backups.set_rule(&format!("{}/{key}", project.name), keep);
+            if protection.fails_over {
+                self.world.ledger.allow_failovers(project.name);
+            }
+        }
+        self.settle(&named::<DeploymentName>(project.name)).await
+    }
+
+    pub(super) async fn roll_back(&mut self) -> Checked {
+        let Some(name) = self.choose_deployment() else { return Ok(Attempt::Skipped) };
+
+        self.note(format_args!("rollback {name}"));
+        let result = self.world.site.client().rollback(&name, None).await;
+        self.accept(result);
+        self.settle(&name).await
+    }
+
+    pub(super) async fn stop(&mut self) -> Checked {
+        let Some(name) = self.choose_deployment() else { return Ok(Attempt::Skipped) };
+
+        self.note(format_args!("stop {name}"));
+        let result = self.world.site.client().stop(&name).await;
+        self.accept(result);
+        self.settle(&name).await
+    }
+
+    pub(super) async fn scale(&mut self) -> Checked {
+        let Some(name) = self.choose_deployment() else { return Ok(Attempt::Skipped) };
+        let service = self.choose(["db", "web"]).expect("there are services");
+        let count = self.choose(0..=2).expect("there are counts");
+
+        self.note(format_args!("scale {name}/{service}={count}"));
+        let counts = [(service.parse().expect("our names are valid"), count)].into();
+        let result = self.world.site.client().scale(&name, &counts).await;
+        self.accept(result);
+        self.settle(&name).await
+    }
+
+    pub(super) async fn delete(&mut self, deletion: Deletion) -> Checked {
+        let with_volumes = deletion != Deletion::KeepVolumes;
+        let name = named::<DeploymentName>(self.choose_project().name);
+
+        // The command names the data as it is now, so the services must not write any more.
+        if with_volumes && self.world.site.client().stop(&name).await.is_ok() {
+            self.settle(&name).await?;
+        }
+        let deleted = self.collect_deleted(&name, deletion).await;
+        let volumes = self.list_volumes().await;
+
+        self.note(format_args!("delete {name}: {deletion:?}"));
+        let client = self.world.site.client();
+        let result = match deletion {
+            Deletion::Purge => client.purge(&name).await,
+            _ => client.delete(&name, with_volumes).await,
+        };
+        if self.accept(result).is_none() {
+            return Ok(Attempt::Made);
+        }
+
+        let is_own = select_volumes(name.as_str());
+        if with_volumes {
+            let until = if deletion == Deletion::Purge {
+                self.world.site.now()
+            } else {
+                in_a_week(&self.world.site)
+            };
+            self.world.ledger.writes.release(&deleted, is_own, until);
+            self.world.ledger.writes.open(is_own);
+            self.world.ledger.note_deletion(is_own);
+        }
+        for (key, _) in VOLUMES {
+            let id = format!("{name}/{key}");
+            if with_volumes || volumes.iter().all(|volume| volume.id != *id) {
+                self.world.ledger.backups.set_rule(&id, DEFAULT_KEEP);
+                // The services no longer wait for a volume that was given up.
+                self.world.ledger.writes.open(|volume| volume == id);
+            }
+        }
+        self.settle(&name).await
+    }
+
+    /// Returns the writes that `delete --volumes` names: those in the volumes, and in the copies
+    /// that are not meant to stay for good. A purge also names the trash.
+    async fn collect_deleted(
+        &self,
+        name: &DeploymentName,
+        deletion: Deletion,
+    ) -> BTreeSet<files::Write> {
+        let mut named = BTreeSet::new();
+        for copy in self.world.site.state().copies().filter(|copy| copy.role == CopyRole::Trash) {
+            if deletion == Deletion::Purge && copy.volumes.iter().all(|v| v.deployment == *name) {
+                named.extend(files::collect(&self.world.site.locate_copy(&copy.node, &copy.id)));
+            }
+        }
+
+        for volume in self.list_volumes().await {
+            let summary = &volume.summary;
+            if summary.deployment != *name {
+                continue;
+            }
+
+            named.extend(files::read(&self.world.site.locate_volume(&summary.node, &summary.name)));
+            for copy in &volume.copies {
+                if copy.role == CopyRole::Standing || copy.expires_at.is_some() {
+                    named.extend(files::read(&self.world.site.locate_in_copy(copy, &summary.name)));
+                }
+            }
+        }
+        named
+    }
+
+    /// Creates a preview with the data of a deployment, checks it, and deletes it.
+    pub(super) async fn preview(&mut self) -> Checked {
+        let project = self.choose_project();
+        let source = named::<DeploymentName>(project.name);
+        let preview = named::<DeploymentName>(&format!("{source}-pr"));
+        if !self.world.site.is_whole() || self.world.site.state().deployment(&preview).is_some() {
+            return Ok(Attempt::Skipped);
+        }
+
+        let files = project.to_apply();
+        let mut manifest = Manifest::from_text(files.jaco, files.compose);
+        let result = manifest.set_preview("pr", Duration::from_hours(1));
+        self.note(format_args!("preview of {source}"));
+        if self.accept(result).is_none() {
+            return Ok(Attempt::Made);
+        }
+
+        // Only a database that runs throughout has written to all its volumes each time.
+        let is_database = |run: &Self, name: &DeploymentName| -> Option<Writer> {
+            let mut writers = list_writers(&run.world.site).into_iter();
+            writers.find(|writer| writer.deployment == name.as_str() && writer.volumes.len() == 2)
+        };
+        let has_two_volumes = is_database(self, &source).is_some();
+
+        let client = self.world.site.client();
+        let creation = tokio::spawn(async move {
+            let resolved = client.resolve(&manifest).await?;
+            client.clone_into_preview(&source, &resolved, |_| ()).await?;
+            resolved.deploy(&client).await.map(drop)
+        });
+        // Writes between the clones must show.
+        while !creation.is_finished() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            self.world.ledger.write(&self.world.site)?;
+        }
+        let result = creation.await.expect("the client does not panic");
+        let is_created = self.accept(result).is_some();
+        self.settle(&preview).await?;
+
+        if is_created
+            && has_two_volumes
+            && let Some(database) = is_database(self, &preview)
+        {
+            check_one_instant(&database.volumes)?;
+        }
+        let result = self.world.site.client().delete(&preview, true).await;
+        self.accept(result);
+        self.settle(&preview).await
+    }
+}
+
+/// Checks that the last writes of a database's two volumes were made together.
+fn check_one_instant(volumes: &[(String, std::path::PathBuf)]) -> Checked<()> {
+    let last: Vec<_> = volumes.iter().map(|(_, directory)| files::read(directory).pop()).collect();
+    match last[..] {
+        [Some(first), Some(second)] if first.0.abs_diff(second.0) != 1 => Err(Violation {
+            invariant: "the volumes of a writer are of one instant",
+            what: format!("{} and {} end with {last:?}", volumes[0].0, volumes[1].0),
+        }),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,124 @@
+//! Destroys hosts, recovers as the manual says, and checks the result against the exposure.
+
+use jaco_model::model::RecoverySource;
+
+use super::{
+    exposure::{Disaster, Promise},
+    operator::{Attempt, Checked, Operator, TICK},
+};
+use crate::ledger::{files, list_writers};
+
+impl Operator<'_> {
+    pub(super) async fn back_up_to_share(&mut self) -> Attempt {
+        if self.own.uses_share {
+            return Attempt::Skipped;
+        }
+
+        self.own.uses_share = self.set_share_as_target().await;
+        Attempt::Made
+    }
+
+    /// Sets the target again, because a restored state may be from before that.
+    pub(super) async fn renew_target(&mut self) {
+        if self.own.uses_share {
+            self.set_share_as_target().await;
+        }
+    }
+
+    /// Returns false if the setting is refused.
+    async fn set_share_as_target(&mut self) -> bool {
+        self.note(format_args!("backups go to the file server"));
+        let client = self.world.site.client();
+        let result =
+            client.set_setting("volume_backup_target", self.world.site.locate_share()).await;
+        self.accept(result).is_some()
+    }
+
+    pub(super) async fn lose_host(&mut self) -> Checked {
+        let Some(node) = self.choose_dispensable() else { return Ok(Attempt::Skipped) };
+        let mut promises = self.list_recoverable(Disaster::OwnNode);
+        promises.retain(|promise| promise.node == node);
+        // A database that may run only on the lost node needs another manifest first.
+        for project in self.own.projects.iter().filter(|project| project.is_pinned()) {
+            promises.retain(|promise| promise.volume.deployment != project.name);
+        }
+        if promises.is_empty() {
+            return Ok(Attempt::Skipped);
+        }
+
+        self.cut_power(&node).await?;
+        self.destroy_disk_of(self.world.site.find_host(&node)).await?;
+        let faults = self.world.fault_count;
+
+        for promise in
+            promises.iter().filter(|promise| promise.point.source == RecoverySource::Copy)
+        {
+            // One promotion brings all volumes of a copy, and a failover may have been faster.
+            if self.world.site.state().live_volume(&promise.volume.name, &node).is_some() {
+                self.promote(&promise.volume.id).await?;
+            }
+        }
+
+        // A restore does not pass over a backup that may come back with its node.
+        let state = self.world.site.state();
+        if state.backup_statuses().any(|status| status.find_storing_node() == Some(&node)) {
+            self.remove_node_by_force(false).await?;
+        }
+        self.restore_and_check(promises, faults).await
+    }
+
+    pub(super) async fn lose_all_hosts(&mut self) -> Checked {
+        let promises = self.list_recoverable(Disaster::AllNodes);
+        if promises.is_empty() || self.back_up_cluster() == Attempt::Skipped {
+            return Ok(Attempt::Skipped);
+        }
+
+        for at in self.world.site.hosts() {
+            self.destroy_disk_of(at).await?;
+        }
+        self.restore_cluster().await?;
+        self.restore_and_check(promises, self.world.fault_count).await
+    }
+
+    /// Lists the promises for the volumes that running services write to. The others are recovered
+    /// only by name.
+    fn list_recoverable(&self, disaster: Disaster) -> Vec<Promise> {
+        if !self.is_exposure_current() {
+            return Vec::new();
+        }
+
+        let writers = list_writers(&self.world.site);
+        let written: Vec<_> = writers.iter().flat_map(|writer| &writer.volumes).collect();
+        let mut promises = self.list_promises(disaster);
+        promises.retain(|promise| written.iter().any(|(id, _)| promise.volume.id == id.as_str()));
+        promises
+    }
+
+    /// Restores what is lost. The promises hold unless a fault after the first `faults` has
+    /// disturbed that.
+    async fn restore_and_check(&mut self, promises: Vec<Promise>, faults: u32) -> Checked {
+        let deployments: Vec<_> = self.own.projects.iter().map(|project| project.name).collect();
+        for deployment in deployments {
+            self.restore_lost(deployment).await?;
+        }
+        self.pass(TICK * 4).await?;
+        if self.world.fault_count != faults {
+            return Ok(Attempt::Made);
+        }
+
+        self.note(format_args!("  {} volumes must be back", promises.len()));
+        match promises.into_iter().find(|promise| !self.is_recovered(promise)) {
+            Some(broken) => Err(broken.into_violation("has not come back")),
+            None => Ok(Attempt::Made),
+        }
+    }
+
+    fn is_recovered(&self, Promise { volume, write, .. }: &Promise) -> bool {
+        let state = self.world.site.state();
+        state.volume(&volume.name).is_some_and(|record| {
+            let directory =
+                self.world.site.locate_volume(&state.node_name(record.node), &volume.name);
+            files::read(&directory).contains(write)
+        })
+    }
+}

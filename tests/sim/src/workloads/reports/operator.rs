@@ -1,0 +1,140 @@
+//! An operator who knows nothing but the remedies.
+
+use jaco_client::{
+    DeploymentRestoreOptions, Error, PromoteOptions, RestoreOptions, TaskOptions,
+    VolumeBackupOptions,
+};
+use jaco_engine::testing::cluster::EPOCH;
+use jaco_model::model::{
+    Availability, ClusterProblem, OperatorAction as Action, Remedy, Span, Timestamp,
+};
+
+use super::{
+    ReportsRun,
+    project::{DEPLOYMENT, Release},
+};
+use crate::{
+    invariants::{Checked, Violation},
+    ledger::select_volumes,
+};
+
+impl ReportsRun<'_> {
+    /// Runs the first remedy that changes something and has not been tried. Returns whether there
+    /// was one.
+    pub(super) async fn follow_advice(
+        &mut self,
+        problems: &[ClusterProblem],
+    ) -> Result<bool, Violation> {
+        let mut remedies = problems.iter().flat_map(|problem| &problem.remedies);
+        let is_new =
+            |remedy: &&Remedy| self.own.tried.iter().all(|tried| tried.action != remedy.action);
+        let Some(remedy) = remedies.find(|remedy| !remedy.action.is_inspection() && is_new(remedy))
+        else {
+            return Ok(false);
+        };
+
+        self.note(format_args!("the operator runs {remedy}"));
+        self.own.tried.push(remedy.clone());
+        // What the remedies may cost is checked afterwards.
+        self.world.ledger.writes.open(select_volumes(DEPLOYMENT));
+        match Box::pin(self.perform(remedy)).await {
+            Ok(()) => Ok(true),
+            Err(error) => Err(Violation {
+                invariant: "a remedy is accepted",
+                what: format!("{remedy}: {error}"),
+            }),
+        }
+    }
+
+    async fn perform(&mut self, remedy: &Remedy) -> Result<(), Error> {
+        let client = self.client();
+        let allowed = remedy.allow.iter().copied();
+        match &remedy.action {
+            Action::Apply { .. } => self.apply(Release::Good(self.own.last_good)).await,
+            Action::Restart { deployment, service } => {
+                client.restart(deployment, service.as_slice()).await.map(drop)
+            }
+            Action::Rollback { deployment, revision } => {
+                client.rollback(deployment, Some(*revision)).await.map(drop)
+            }
+            Action::Run { deployment, service } => {
+                let mut options = TaskOptions::default();
+                options.detach = true;
+                client.create_task(deployment, service, options).await.map(drop)
+            }
+            Action::Uncordon { node } => {
+                client.set_availability(node, Availability::Active, false).await.map(drop)
+            }
+            Action::AbandonNode { node } => client.remove_node(node, true).await,
+            Action::BackUp { volume } => client
+                .volume(volume.clone())
+                .start_backup(&VolumeBackupOptions::new())
+                .await
+                .map(drop),
+            Action::Promote { volume } => client
+                .volume(volume.clone())
+                .start_promotion(&PromoteOptions::new())
+                .await
+                .map(drop),
+            Action::Restore { volume } => {
+                let options = RestoreOptions::new().with_allowed(allowed);
+                client.volume(volume.clone()).start_restore(&options).await.map(drop)
+            }
+            Action::RestoreLost { deployment } => {
+                let options =
+                    DeploymentRestoreOptions::new().with_only_lost(true).with_allowed(allowed);
+                client.start_deployment_restore(deployment, &options).await.map(drop)
+            }
+            Action::RemoveCopy { copy } => client.remove_copy(copy.clone()).await,
+            other => panic!("no incident calls for `{other}`"),
+        }
+    }
+
+    /// Checks that the remedies have cost no more than they have announced.
+    pub(super) fn check_costs(&self) -> Checked {
+        let broken =
+            |what| Err(Violation { invariant: "remedies lose no more than they announce", what });
+
+        // A release that the operator has asked to undo is the only one that may be missing.
+        let has_rolled_back =
+            self.own.tried.iter().any(|tried| matches!(tried.action, Action::Rollback { .. }));
+        let oldest = self.own.last_good - u32::from(has_rolled_back && self.own.is_release_suspect);
+        for container in self.own.application.list_containers("web") {
+            let release = container.release.and_then(|text| text.parse::<u32>().ok());
+            if release < Some(oldest) {
+                return broken(format!(
+                    "release {release:?} runs, and {} is good",
+                    self.own.last_good
+                ));
+            }
+        }
+
+        for loss in self.own.database.take_losses() {
+            let is_announced = |remedy: &Remedy| match read_announced_loss(&remedy.effect) {
+                Some(AnnouncedLoss::Period(span)) => {
+                    loss.acknowledged - loss.first <= span.to_std()
+                }
+                Some(AnnouncedLoss::Since(time)) => EPOCH.after(loss.first) >= time,
+                None => false,
+            };
+            if !self.own.tried.iter().any(is_announced) {
+                return broken(format!("{loss:?} after {:?}", self.own.tried));
+            }
+        }
+        Ok(())
+    }
+}
+
+enum AnnouncedLoss {
+    Period(Span),
+    Since(Timestamp),
+}
+
+/// Reads the effect of a remedy as a person would.
+fn read_announced_loss(effect: &str) -> Option<AnnouncedLoss> {
+    if let Some((_, rest)) = effect.split_once("loses up to ") {
+        return rest.split_once(" of writes")?.0.parse().ok().map(AnnouncedLoss::Period);
+    }
+    let (_, rest) = effect.split_once("loses the writes since ")?;
+    rest.split(';').next()?.parse().ok().map(AnnouncedLoss::Since)
+}

@@ -1,0 +1,83 @@
+//! Destroys data and lets time leap, and tells the ledger.
+
+use std::time::Duration;
+
+use jaco_engine::testing::cluster::host_name;
+use jaco_model::model::MountSource;
+use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
+
+use super::{Upheaval, World, faults::STEP_TIMEOUT};
+use crate::{invariants::Checked, ledger::files};
+
+impl World {
+    pub(super) async fn destroy_disk(&mut self, at: usize) {
+        self.site.switch_off(at).await;
+        let lost = files::collect(&self.site.locate_host(at));
+        self.site.destroy_disk(at).await;
+        self.commits[at] = 0;
+
+        self.round.upheavals.insert(Upheaval::Loss);
+        self.ledger.backups.release_node(&host_name(at));
+        self.ledger.note_destroyed(&self.site, &lost);
+    }
+
+    /// Lists the hosts and the names of the recorded volumes that an engine would delete.
+    pub(crate) fn list_unmounted_volumes(&self) -> Vec<(usize, String)> {
+        let state = self.site.state();
+        let mut unmounted = Vec::new();
+        for volume in state.volumes().filter(|volume| !volume.removing) {
+            let at = self.site.find_host(&state.node_name(volume.node));
+            let engine = self.site.cluster.host(at).engine();
+            let containers = engine.containers();
+            let mut mounts = containers.iter().flat_map(|container| engine.mounts(&container.id));
+            let is_mounted = mounts.any(
+                |mount| matches!(&mount.source, MountSource::Volume { name, .. } if **name == *volume.name),
+            );
+
+            let name = volume.name.to_string();
+            if !is_mounted && engine.volume_names().contains(&name) {
+                unmounted.push((at, name));
+            }
+        }
+        unmounted
+    }
+
+    pub(super) async fn delete_volume(&mut self, drawn: u32, is_created_again: bool) -> Checked {
+        // A transfer could be reading the volume, which would leave its copy without the file.
+        let is_idle =
+            |world: &Self| world.site.state().transfers().all(|transfer| transfer.has_ended());
+        self.wait_until(STEP_TIMEOUT, is_idle).await?;
+
+        let volumes = self.list_unmounted_volumes();
+        let Some((at, name)) = volumes.get(drawn as usize % volumes.len().max(1)) else {
+            return Ok(());
+        };
+        let lost = files::collect(&self.site.locate_host(*at).join(name));
+        let engine = self.site.cluster.host(*at).engine().clone();
+        if engine.remove_volume(name).await.is_err() {
+            return Ok(());
+        }
+
+        self.note(format_args!("... {name} on {}", host_name(*at)));
+        self.observer.record_vanished_volumes(host_name(*at).as_str());
+        if is_created_again {
+            let request = VolumeRequest { name: name.clone(), ..VolumeRequest::default() };
+            engine.create_volume(&request).await.expect("an engine in memory creates it");
+        }
+        self.round.upheavals.insert(Upheaval::Loss);
+        self.ledger.note_destroyed(&self.site, &lost);
+        Ok(())
+    }
+
+    pub(super) async fn leap(&mut self, time: Duration) {
+        self.site.skip(time);
+        self.round.upheavals.insert(Upheaval::Leap);
+
+        // An idle node looks at its clock when the state changes.
+        let label = [("time".to_owned(), self.site.now().0.to_string())].into();
+        if let Some(node) = self.site.state().nodes().next() {
+            let result = self.site.client().label_node(&node.name, label, Vec::new()).await;
+            self.accept(result);
+        }
+    }
+}
