@@ -11,7 +11,7 @@ use std::{collections::BTreeSet, net::IpAddr, time::Duration};
 use async_trait::async_trait;
 use jaco_engine::testing::cluster::host_name;
 use jaco_ingress::DnsProvider as _;
-use jaco_model::model::{EdgeSettings, ProblemKind};
+use jaco_model::model::{Availability, EdgeSettings, ProblemKind};
 use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 
 use self::{
@@ -103,7 +103,12 @@ impl Workload for EdgeWorkload {
     async fn observe(&mut self, world: &mut World, fault: Fault) -> Checked {
         self.successor = world.site.outside.lan.find_receiver(FLOATING_ADDRESS);
         let records = list_records(world).await;
+        // The cluster refuses to drain a node with another workload's data.
+        let node = world.site.state().node_named(&host_name(fault.host)).cloned();
+        let is_refused = fault.kind == FaultKind::Drain
+            && node.is_some_and(|node| node.availability == Availability::Active);
         let is_stale = fault.time >= REMOVAL_TIME
+            && !is_refused
             && must_change_records(fault.kind)
             && fault.host == self.holder
             && records.contains(&public_address(fault.host));
