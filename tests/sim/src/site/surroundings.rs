@@ -22,7 +22,7 @@ pub const FLOATING_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 50));
 /// The name under which clients find the cluster.
 pub const DNS_NAME: &str = "edge.example.com";
 
-/// The systems outside the cluster. They exist in every run, but nodes use only those of their plan.
+/// The systems outside the cluster. They exist in every run, and the plan says which ones the nodes use.
 pub struct Surroundings {
     /// The Git server.
     pub forge: FakeForge,

@@ -42,7 +42,7 @@ impl World {
         self.recovery = Recovery::BackedUp(backup);
     }
 
-    /// Ends all faults and restores the backup on a host, if there is a backup. The former cluster
+    /// Ends all faults and restores the backup on a host, if there is a backup. The previous cluster
     /// keeps running on the other hosts until they join.
     pub(crate) async fn restore_beside_former(&mut self, at: usize) {
         let Recovery::BackedUp(backup) = std::mem::take(&mut self.recovery) else { return };
