@@ -10,6 +10,7 @@ use jaco_backup::{BackupError, OutputFile};
 use jaco_client::{Client, NodeDetail, ProblemQuery, StatusQuery};
 use jaco_model::{
     build,
+    convert::convert_all,
     model::{CertificateSummary, ClusterStatus, DoctorReport, NodeName, Timestamp},
 };
 use serde::Serialize;
@@ -164,10 +165,6 @@ async fn read_status(client: &Client) -> Result<StatusExcerpt, jaco_client::Erro
         deployments: convert_all(view.deployments().cloned()),
         replicas: convert_all(view.replicas().cloned()),
     })
-}
-
-fn convert_all<A, B: From<A>>(rows: impl IntoIterator<Item = A>) -> Vec<B> {
-    rows.into_iter().map(B::from).collect()
 }
 
 /// Writes a bundle. A failed check is a part of it, and not an error.
