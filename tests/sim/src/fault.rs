@@ -89,6 +89,10 @@ pub enum FaultKind {
     BadEngineDisk(DiskFault),
     /// The host loses power, and everything on its disks.
     DestroyedDisk,
+    /// The host boots without the disk of its volumes and projects. It boots again with that disk.
+    UnmountedDisk,
+    /// Applications fill the disk of the volumes.
+    FullVolumeDisk,
     /// A random volume on any host that no container mounts is deleted with `docker volume rm`.
     /// With `true`, it is created again.
     DeletedVolume(u32, bool),
@@ -197,7 +201,7 @@ impl Fault {
 impl FaultKind {
     /// Lists the kinds that [`Fault::draw`] leaves out, with random details. Lost volumes are left
     /// to the workloads that have them.
-    fn list_others(rng: &mut StdRng, hosts: usize) -> [Self; 25] {
+    fn list_others(rng: &mut StdRng, hosts: usize) -> [Self; 27] {
         let operations = [FakeOperation::List, FakeOperation::Fetch, FakeOperation::Report];
         [
             Self::CrashLoop,
@@ -221,6 +225,8 @@ impl FaultKind {
             Self::Restore,
             Self::OldRestore,
             Self::DestroyedDisk,
+            Self::UnmountedDisk,
+            Self::FullVolumeDisk,
             Self::DeletedVolume(rng.random(), rng.random()),
             Self::Leap(Duration::from_hours(rng.random_range(1..200))),
             Self::FailingForge(operations[rng.random_range(0..operations.len())]),

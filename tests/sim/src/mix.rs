@@ -48,7 +48,7 @@ impl Feature {
     const fn measure_preset(self) -> (u32, u64) {
         match self {
             Self::Services => (1, 120),
-            Self::Ledger => (1, 240),
+            Self::Ledger => (1, 80),
             Self::Failover => (2, 80),
             Self::Reports => (1, 200),
             Self::Edge => (3, 80),
@@ -82,7 +82,7 @@ impl Mix {
 
         let mut plan = SitePlan::new(seed, UpgradePlan::draw(seed, Duration::from_secs(seconds)));
         plan.has_edge = features.contains(&Feature::Edge);
-        plan.has_forge = features.contains(&Feature::Repos);
+        plan.has_forge = features.contains(&Feature::Repos) || features.contains(&Feature::Ledger);
         plan.has_traffic = features.contains(&Feature::Reports);
         let scenario = Scenario::for_hosts(seed, plan.hosts);
         Self { features, rounds, plan, scenario }

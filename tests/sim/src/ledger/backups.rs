@@ -9,6 +9,7 @@ use jaco_model::model::{NodeName, Timestamp, VolumeBackup};
 
 use super::{
     files::Write,
+    names::to_ledger_id,
     writes::{History, WriteLedger},
 };
 use crate::invariants::Violation;
@@ -45,7 +46,7 @@ pub(crate) struct BackupLedger {
 impl BackupLedger {
     pub(crate) fn set_rule(&mut self, volume: &str, keep: u32) {
         let mut rules = self.rules.last().cloned().unwrap_or_default();
-        rules.insert(volume.to_owned(), keep);
+        rules.insert(to_ledger_id(volume), keep);
         self.rules.push(rules);
     }
 
@@ -56,7 +57,7 @@ impl BackupLedger {
     pub(crate) fn add(&mut self, backup: &VolumeBackup, is_manual: bool, writes: &WriteLedger) {
         let volumes = backup.volumes.iter().map(|stored| {
             let history = Write::from_size(stored.bytes).map(|last| writes.history_of(last));
-            (stored.volume.id.to_string(), history)
+            (to_ledger_id(&stored.volume.id), history)
         });
         let seen = self.seen.entry(backup.id.clone()).or_insert(SeenBackup {
             taken_at: backup.taken_at,

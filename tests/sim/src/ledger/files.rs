@@ -48,11 +48,18 @@ impl Write {
 
 /// Adds a write to the volume in a directory, at a time of its host's clock.
 pub(crate) fn append(volume: &Path, write: Write, now: SystemTime) {
+    // The engine in memory does not create the missing directory of a bind mount.
+    fs::create_dir_all(volume).expect("the scratch directory has room");
     let opened = File::options().create(true).append(true).open(volume.join(FILE_NAME));
     let mut file = opened.expect("the volume of a running container has a directory");
     let length = file.metadata().expect("an open file has a length").len();
     file.write_all(write.encode(length).as_bytes()).expect("the scratch directory has room");
     file.set_modified(now).expect("the file is ours");
+}
+
+/// Deletes all writes in the volume in a directory.
+pub(crate) fn ruin(volume: &Path) {
+    fs::remove_file(volume.join(FILE_NAME)).expect("only a volume with writes is ruined");
 }
 
 /// Returns the writes in the volume in a directory, the oldest first.

@@ -8,10 +8,15 @@
 //! | `files` | what the services write, and where it lies |
 //! | `writers` | writes, and checks what each container finds |
 //! | `transfers` | what the operator's transfers install and replace |
-//! | `writes`, `backups` | what must still exist |
+//! | `writes`, `backups`, `expiries` | what must still exist |
+//! | `images` | what images do to the files, and which must not meet them |
+//! | `names` | what the ledger calls the data |
 
 pub(crate) mod backups;
+mod expiries;
 pub(crate) mod files;
+mod images;
+pub(crate) mod names;
 mod transfers;
 mod writers;
 mod writes;
@@ -22,10 +27,17 @@ use std::{
 };
 
 use jaco_model::model::{CopyRole, NodeId, Timestamp};
+use jaco_state::state::Rules;
 use tokio::time::sleep;
 
-pub(crate) use self::writers::{Writer, list_writers};
-use self::{backups::BackupLedger, transfers::OpenTransfer, writes::WriteLedger};
+use self::{
+    backups::BackupLedger, expiries::ExpiryLedger, images::ImageLedger, transfers::OpenTransfer,
+    writes::WriteLedger,
+};
+pub(crate) use self::{
+    names::select_volumes,
+    writers::{Writer, list_writers},
+};
 use crate::{invariants::Checked, site::Site};
 
 pub(crate) const WEEK: Duration = Duration::from_hours(7 * 24);
@@ -37,6 +49,8 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(700);
 pub(crate) struct Ledger {
     pub(crate) writes: WriteLedger,
     pub(crate) backups: BackupLedger,
+    pub(crate) images: ImageLedger,
+    pub(crate) expiries: ExpiryLedger,
     transfers: Vec<OpenTransfer>,
     /// The deployments whose containers write. Previews and drills are disposable.
     watched: BTreeSet<&'static str>,
@@ -55,18 +69,13 @@ pub(crate) fn in_a_week(site: &Site) -> Timestamp {
     site.now().after(WEEK - Duration::from_hours(13))
 }
 
-/// Returns a test for the ids of a deployment's volumes.
-pub(crate) fn select_volumes(deployment: &str) -> impl Fn(&str) -> bool + Copy {
-    move |volume| volume.split_once('/').is_some_and(|(owner, _)| owner == deployment)
-}
-
 impl Ledger {
     pub(crate) fn watch(&mut self, deployment: &'static str) {
         self.watched.insert(deployment);
     }
 
     pub(crate) fn allow_failovers(&mut self, deployment: &'static str) {
-        self.may_fail_over.insert(deployment);
+        self.may_fail_over.insert(names::to_application(deployment));
     }
 
     /// Lets the services write if that is due.
@@ -75,12 +84,21 @@ impl Ledger {
             return Ok(());
         }
         self.next_write_at = site.elapsed() + WRITE_INTERVAL;
-        self.write(site)
+        self.write(site)?;
+
+        // The row of a copy goes while its disk is away, and old members keep no promise.
+        let state = site.state();
+        if site.has_unmounted_disk() || !state.follows(Rules::CURRENT) {
+            self.expiries.release_all();
+            return Ok(());
+        }
+        self.expiries.check(&state, site.now().after(site.largest_skew()))
     }
 
     /// Notes that the cluster has gone back to a backup, and knows no transfer that began later.
     pub(crate) fn note_cluster_restore(&mut self) {
         self.transfers.clear();
+        self.expiries.release_all();
         self.writes.open(|_| true);
         self.backups.note_cluster_restore();
     }
@@ -89,9 +107,14 @@ impl Ledger {
     pub(crate) fn note_destroyed(&mut self, site: &Site, lost: &BTreeSet<files::Write>) {
         let state = site.state();
         let volumes = self.writes.destroy(lost);
+        self.images.forget();
+        self.expiries.release_all();
 
         for copy in state.copies().filter(|copy| copy.role == CopyRole::Standing) {
-            for volume in copy.volumes.iter().filter(|volume| volumes.contains(volume.id.as_str()))
+            for volume in copy
+                .volumes
+                .iter()
+                .filter(|volume| volumes.contains(&names::to_ledger_id(&volume.id)))
             {
                 let last = files::read(&site.locate_in_copy(copy, &volume.name)).pop();
                 let is_of_lost_data = |last: &files::Write| {

@@ -9,6 +9,8 @@ use super::{
     Ledger,
     files::{self, Write},
     in_a_week,
+    names::to_ledger_id,
+    select_volumes,
 };
 use crate::site::Site;
 
@@ -27,7 +29,7 @@ impl OpenTransfer {
     /// Notes what is left of a destroyed volume, if it replaces that volume and the operator could
     /// see its data.
     pub(super) fn note_survivor(&mut self, volume: &str, write: Write) {
-        if self.is_source_up && self.installs.contains_key(volume) {
+        if self.is_source_up && self.installs.contains_key(&to_ledger_id(volume)) {
             self.survivors.insert(write);
         }
     }
@@ -49,6 +51,8 @@ impl Ledger {
         is_source_up: bool,
     ) {
         if self.transfers.iter().all(|open| open.id != id) {
+            let installs =
+                installs.into_iter().map(|(id, last)| (to_ledger_id(&id), last)).collect();
             let survivors = BTreeSet::new();
             self.transfers.push(OpenTransfer {
                 id: id.to_owned(),
@@ -81,7 +85,7 @@ impl Ledger {
                 for (volume, last) in std::mem::take(&mut open.installs) {
                     match last {
                         Some(last) => self.writes.expect(&volume, Some(last)),
-                        None => self.writes.open(|other| other == volume),
+                        None => self.writes.open_volume(&volume),
                     }
                 }
             }
@@ -109,7 +113,7 @@ impl Ledger {
         if is_named {
             let replaced = files::collect(&site.locate_copy(node, &transfer.id));
             let owner = &transfer.installed_volumes()[0].deployment;
-            let is_own = |volume: &str| volume.starts_with(&format!("{owner}/"));
+            let is_own = select_volumes(owner.as_str());
             self.writes.release(&replaced, is_own, in_a_week(site));
         }
     }

@@ -2,12 +2,15 @@
 
 use std::{collections::BTreeSet, path::PathBuf};
 
-use jaco_model::model::{Availability, MountSource, Node};
+use jaco_model::model::{Availability, Intent, Node, RevisionOrigin};
 use jaco_raft::clock::Clock as _;
 use jaco_runtime::container::{ContainerStatus, label};
 use jaco_state::state::State;
 
-use super::{Ledger, files};
+use super::{
+    Ledger, files,
+    names::{identify, to_application},
+};
 use crate::{
     invariants::{Checked, require},
     site::{Site, is_foreign},
@@ -16,8 +19,9 @@ use crate::{
 /// A running container.
 pub(crate) struct Writer {
     pub(crate) deployment: String,
+    pub(crate) image: String,
     host: usize,
-    is_database: bool,
+    pub(crate) is_database: bool,
     /// The ids and the directories of the volumes that it writes to.
     pub(crate) volumes: Vec<(String, PathBuf)>,
 }
@@ -33,16 +37,14 @@ pub(crate) fn list_writers(site: &Site) -> Vec<Writer> {
 
             let deployment = container.labels[label::DEPLOYMENT].clone();
             let mut volumes = Vec::new();
-            for mount in engine.mounts(&container.id) {
-                if let MountSource::Volume { name, .. } = &mount.source
-                    && !mount.read_only
-                {
-                    let id = format!("{deployment}{}", mount.target);
-                    volumes.push((id, site.locate_host(host).join(name)));
+            for mount in engine.mounts(&container.id).iter().filter(|mount| !mount.read_only) {
+                if let Some((id, location)) = identify(to_application(&deployment), mount) {
+                    volumes.push((id, site.locate_host(host).join(location)));
                 }
             }
             let is_database = container.labels[label::SERVICE] == "db";
-            writers.push(Writer { deployment, host, is_database, volumes });
+            let image = engine.find_image(&container.id);
+            writers.push(Writer { deployment, image, host, is_database, volumes });
         }
     }
     writers
@@ -55,16 +57,18 @@ impl Ledger {
         self.follow_transfers(site);
         self.accept_failovers(&state);
         self.accept_removals(&state);
+        self.accept_revisions(&state);
 
         let mut database_files = BTreeSet::new();
         for writer in list_writers(site) {
-            if !self.watched.contains(writer.deployment.as_str()) {
+            let application = to_application(&writer.deployment);
+            if !self.watched.contains(application) {
                 continue;
             }
 
             let host = site.cluster.host(writer.host);
             let node = state.node_named(host.name());
-            for (volume, directory) in writer.volumes {
+            for (position, (volume, directory)) in writer.volumes.into_iter().enumerate() {
                 let is_alone = !writer.is_database || database_files.insert(directory.clone());
                 require(is_alone, "a database has one writer", || {
                     format!("two write to {volume}")
@@ -72,7 +76,15 @@ impl Ledger {
 
                 let found = files::read(&directory).pop();
                 self.writes.check_found(&volume, found)?;
-                let write = self.writes.acknowledge(&volume, found);
+                let has_tables = writer.is_database && position == 0;
+                let write =
+                    if has_tables && self.images.check_start(application, &writer.image, found)? {
+                        files::ruin(&directory);
+                        self.writes.acknowledge_ruin(&volume, found)
+                    } else {
+                        self.writes.acknowledge(&volume, found)
+                    };
+                self.images.set_author(write, &writer.image);
                 self.writes.set_time(write, site.now());
                 files::append(&directory, write, host.clock().file_time());
                 self.homes.extend(node.map(|node| (volume, node.id)));
@@ -85,9 +97,29 @@ impl Ledger {
     fn accept_failovers(&mut self, state: &State) {
         let failovers = state.transfers().filter(|transfer| transfer.operation.is_failover());
         for failover in failovers.filter(|failover| failover.has_succeeded()) {
-            let is_asked = self.may_fail_over.contains(failover.volumes[0].deployment.as_str());
+            let is_asked = self
+                .may_fail_over
+                .contains(to_application(failover.volumes[0].deployment.as_str()));
             if is_asked && self.accepted_failovers.insert(failover.id.clone()) {
-                self.writes.open(|id| failover.volumes.iter().any(|volume| volume.id == id));
+                failover.volumes.iter().for_each(|volume| self.writes.open_volume(&volume.id));
+            }
+        }
+    }
+
+    /// Gives up the volumes that the active revisions call disposable. A database that has failed
+    /// may return to its previous image.
+    fn accept_revisions(&mut self, state: &State) {
+        for (deployment, _, service) in state.services_in_force() {
+            let policies = service.schedule.copy_policies.iter();
+            for (name, _) in policies.filter(|(_, policy)| policy.is_disposable) {
+                self.writes.give_up(&state.describe_volume(name));
+            }
+
+            let origin = state.active_revision(deployment).map(|revision| revision.origin);
+            let rollout = state.deployment(deployment).and_then(|row| row.rollout.as_ref());
+            let is_rolling = rollout.is_some_and(|rollout| rollout.ended_at.is_none());
+            if is_rolling && matches!(origin, Some(RevisionOrigin::AutoRollback(_))) {
+                self.images.open(to_application(deployment.as_str()));
             }
         }
     }
@@ -98,7 +130,8 @@ impl Ledger {
         let homeless =
             self.homes.extract_if(.., |_, id| state.node(*id).is_none_or(|node| is_given_up(node)));
         for (volume, _) in homeless {
-            self.writes.open(|other| other == volume);
+            self.writes.open_volume(&volume);
+            self.images.forget();
         }
     }
 
@@ -118,7 +151,14 @@ impl Ledger {
         for writer in list_writers(site) {
             let mut replicas =
                 state.replicas().filter(|row| row.id.deployment == *writer.deployment);
-            if replicas.all(|replica| replica.is_running()) {
+            let is_current = replicas.all(|replica| {
+                replica.intent == Intent::Run && replica.is_running() && state.is_current(replica)
+            });
+            let mut rows = state.deployments().filter(|row| row.name == *writer.deployment);
+            let has_settled =
+                rows.all(|row| row.rollout.as_ref().is_none_or(|r| r.ended_at.is_some()));
+            if is_current && has_settled {
+                self.images.close(to_application(&writer.deployment));
                 writer.volumes.iter().for_each(|(volume, _)| self.writes.close(volume));
             }
         }

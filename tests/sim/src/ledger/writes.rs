@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_model::model::Timestamp;
 
-use super::files::Write;
+use super::{
+    files::Write,
+    names::{to_ledger_id, to_mount_point},
+};
 use crate::invariants::Violation;
 
 /// The beginning of the history to which a write belongs.
@@ -30,6 +33,8 @@ struct Expectation {
     last: Option<Write>,
     /// True if a loss or a command has left open which data that is.
     is_open: bool,
+    /// True if the volume was deleted. It may then be empty, but must not have older data.
+    is_deleted: bool,
 }
 
 /// The acknowledged writes.
@@ -38,6 +43,8 @@ pub(crate) struct WriteLedger {
     histories: BTreeMap<Write, History>,
     claims: BTreeMap<Write, Claim>,
     expected: BTreeMap<String, Expectation>,
+    /// The volume that each application has last had at each path.
+    mounted: BTreeMap<String, String>,
     acknowledged_at: BTreeMap<Write, Timestamp>,
     /// The write that each one has followed in its volume.
     predecessors: BTreeMap<Write, Write>,
@@ -61,7 +68,23 @@ impl WriteLedger {
 
     /// Checks the last write that a container finds in a volume.
     pub(crate) fn check_found(&self, volume: &str, found: Option<Write>) -> Result<(), Violation> {
+        if let Some(previous) = self.mounted.get(&to_mount_point(volume))
+            && previous != volume
+            && !self.expected[previous].is_open
+        {
+            return Err(Violation {
+                invariant: "a service keeps its volume unless its operator is told",
+                what: format!("{volume} has taken the place of {previous}"),
+            });
+        }
+
         match self.expected.get(volume) {
+            Some(expected) if expected.is_deleted && found.is_some() && found != expected.last => {
+                Err(Violation {
+                    invariant: "older data does not take the place of a deleted volume",
+                    what: format!("{volume} ends with {found:?} instead of {:?}", expected.last),
+                })
+            }
             Some(expected) if !expected.is_open && expected.last != found => Err(Violation {
                 invariant: "a service finds the data that it left, or that a command gave it",
                 what: format!("{volume} ends with {found:?} instead of {:?}", expected.last),
@@ -78,7 +101,17 @@ impl WriteLedger {
         // The write of a clone does not stand for the original's.
         self.claims.retain(|claimed, claim| Some(*claimed) != previous || claim.volume != volume);
         self.claims.insert(write, Claim { volume: volume.to_owned(), until: None });
-        self.expected.entry(volume.to_owned()).or_default().last = Some(write);
+        let expected = self.expected.entry(volume.to_owned()).or_default();
+        expected.last = Some(write);
+        expected.is_deleted = false;
+        self.mounted.insert(to_mount_point(volume), volume.to_owned());
+        write
+    }
+
+    /// Acknowledges a write that has replaced all others, up to `ruined`.
+    pub(crate) fn acknowledge_ruin(&mut self, volume: &str, ruined: Option<Write>) -> Write {
+        let write = self.acknowledge(volume, ruined);
+        self.predecessors.remove(&write);
         write
     }
 
@@ -97,7 +130,7 @@ impl WriteLedger {
         last: Write,
         set_aside_at: Timestamp,
     ) -> Result<(), Violation> {
-        let newest = self.expected.get(volume).and_then(|expected| expected.last);
+        let newest = self.expected.get(&to_ledger_id(volume)).and_then(|expected| expected.last);
         let is_later =
             |write: &Write| self.acknowledged_at.get(write).is_some_and(|at| *at > set_aside_at);
         match newest.filter(is_later) {
@@ -120,14 +153,35 @@ impl WriteLedger {
 
     /// Records that a command has given a volume the data that ends with a write.
     pub(crate) fn expect(&mut self, volume: &str, last: Option<Write>) {
-        self.expected.insert(volume.to_owned(), Expectation { last, is_open: false });
+        self.expected.insert(to_ledger_id(volume), Expectation { last, ..Expectation::default() });
     }
 
     /// Lets containers find any data in the selected volumes, until [`Self::close`].
     pub(crate) fn open(&mut self, selects: impl Fn(&str) -> bool) {
         for (volume, expected) in &mut self.expected {
-            expected.is_open |= selects(volume);
+            if selects(volume) {
+                expected.is_open = true;
+                expected.is_deleted = false;
+            }
         }
+    }
+
+    /// Works like [`Self::open`] for one volume.
+    pub(crate) fn open_volume(&mut self, volume: &str) {
+        let id = to_ledger_id(volume);
+        self.open(|other| other == id);
+    }
+
+    /// Records that a command has deleted a directory's volume. The directory itself stays.
+    pub(crate) fn note_deleted(&mut self, volume: &str) {
+        self.expected.entry(to_ledger_id(volume)).and_modify(|expected| expected.is_deleted = true);
+    }
+
+    /// Gives up all writes of a cache.
+    pub(crate) fn give_up(&mut self, volume: &str) {
+        let id = to_ledger_id(volume);
+        self.claims.retain(|_, claim| claim.volume != id);
+        self.open_volume(volume);
     }
 
     /// Expects a volume to keep the data that its running container has.
@@ -171,7 +225,7 @@ impl WriteLedger {
 
     /// Claims the newest write that is left of a destroyed volume.
     pub(crate) fn claim(&mut self, volume: &str, write: Write) {
-        self.claims.entry(write).or_insert(Claim { volume: volume.to_owned(), until: None });
+        self.claims.entry(write).or_insert(Claim { volume: to_ledger_id(volume), until: None });
     }
 
     /// Checks that all claimed writes are among the existing ones.

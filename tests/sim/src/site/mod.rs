@@ -8,10 +8,12 @@ mod inventory;
 mod plan;
 mod streams;
 mod surroundings;
+mod unmounted;
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs,
+    os::unix::fs::symlink,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -26,11 +28,14 @@ use jaco_engine::{
         network::NetworkConditions,
     },
 };
-use jaco_model::model::{COPIES_VOLUME_PREFIX, NodeName, NodeStatus, Timestamp, VolumeCopy};
+use jaco_model::model::{
+    COPIES_VOLUME_PREFIX, Node, NodeName, NodeStatus, Timestamp, VolumeCopy,
+    transferred_volume_name,
+};
 use jaco_raft::raft::voters::voters_of;
 use jaco_runtime::{
     ContainerRuntime as _,
-    container::{Container, label},
+    container::{Container, EngineVolume, label},
 };
 use jaco_state::state::State;
 use tokio::time::Instant;
@@ -46,6 +51,9 @@ use crate::{run::scratch, upgrade::Upgrade};
 
 /// The label of containers that belong to another cluster.
 pub(crate) const FOREIGN_CLUSTER: &str = "00000000-0000-0000-0000-0000000000ff";
+
+/// The name of a link to the directory with the volumes of all hosts.
+const HOSTS_LINK: &str = "hosts";
 
 /// The direction from one host to another.
 pub(crate) type Link = (usize, usize);
@@ -67,6 +75,8 @@ pub struct Site {
     skipped: Duration,
     /// The hosts that have lost their disks, and can only return as new nodes.
     blank: BTreeSet<usize>,
+    /// The hosts that have booted without the disk of their data, with the volumes on it.
+    unmounted: BTreeMap<usize, Vec<EngineVolume>>,
     /// The hosts without power.
     off: BTreeSet<usize>,
     /// The links that lose all messages, once for each cause.
@@ -79,6 +89,12 @@ pub struct Site {
 /// Returns whether a container belongs to another cluster, or to none.
 pub(crate) fn is_foreign(container: &Container) -> bool {
     container.labels.get(label::CLUSTER).is_none_or(|cluster| cluster == FOREIGN_CLUSTER)
+}
+
+/// Returns whether a node is at work. The status of a witness never says so.
+pub(crate) fn is_ready(state: &State, node: &Node) -> bool {
+    node.status == NodeStatus::Ready
+        || (state.is_witness(node.id) && node.condition.holds_replicas())
 }
 
 impl Site {
@@ -99,6 +115,9 @@ impl Site {
         // Nodes refuse a target that is in memory.
         let file_server = tempfile::tempdir().expect("a temporary directory can be made");
         let share = file_server.path().canonicalize().expect("the directory exists").join("share");
+        // Nodes take no path below `/dev` for data, so operators reach their projects through a link.
+        fs::create_dir(&volumes).expect("the scratch directory has room");
+        symlink(&volumes, share.with_file_name(HOSTS_LINK)).expect("the directory is writable");
         let mount = format!("1 0 0:1 / {} rw - nfs4 nas:/backups rw", share.display());
         let streams = Streams::default();
         let outside = Surroundings::new();
@@ -131,6 +150,7 @@ impl Site {
             began,
             skipped: Duration::ZERO,
             blank: BTreeSet::new(),
+            unmounted: BTreeMap::new(),
             off: BTreeSet::new(),
             cut: Vec::new(),
             largest_skew: Duration::ZERO,
@@ -270,7 +290,7 @@ impl Site {
         let voters = leader.map(|status| status.voters().count());
 
         self.hosts().all(|at| self.is_up(at) == self.is_listed(at))
-            && state.nodes().all(|node| node.status == NodeStatus::Ready)
+            && state.nodes().all(|node| is_ready(&state, node))
             && voters == Some(voters_of(state.nodes().count()))
     }
 
@@ -296,8 +316,19 @@ impl Site {
         self.volumes.join(at.to_string())
     }
 
+    /// Returns the directory of a host in which an operator keeps a project.
+    pub fn locate_project(&self, at: usize, project: &str) -> PathBuf {
+        let host = self.share.with_file_name(HOSTS_LINK).join(at.to_string());
+        host.join(unmounted::PROJECTS).join(project)
+    }
+
+    /// Returns the directory with the files of a volume, which may be a directory of the host.
     pub(crate) fn locate_volume(&self, node: &NodeName, name: &str) -> PathBuf {
-        self.locate_host(self.find_host(node)).join(name)
+        let state = self.state();
+        let record =
+            state.node_named(node).and_then(|row| state.volume_record(&name.into(), row.id));
+        let location = record.map_or(name.to_owned(), |record| record.location());
+        self.locate_host(self.find_host(node)).join(location)
     }
 
     /// Returns the directory with the volumes in a copy.
@@ -308,7 +339,7 @@ impl Site {
     }
 
     pub(crate) fn locate_in_copy(&self, copy: &VolumeCopy, name: &str) -> PathBuf {
-        self.locate_copy(&copy.node, &copy.id).join(name)
+        self.locate_copy(&copy.node, &copy.id).join(transferred_volume_name(name))
     }
 
     /// Cuts the power of a host, which ends its node and its containers.
@@ -339,6 +370,7 @@ impl Site {
 
     /// Deletes everything of the cluster on a host that is switched off.
     pub async fn destroy_disk(&mut self, at: usize) {
+        self.mount_disk(at).await;
         let host = self.cluster.host(at);
         let engine = host.engine();
         for container in engine.containers().iter().filter(|container| !is_foreign(container)) {
@@ -348,7 +380,8 @@ impl Site {
             engine.remove_volume(&volume).await.expect("no container is left");
         }
 
-        // The host may never have stored a backup.
+        // The host may never have stored a project or a backup.
+        let _ = fs::remove_dir_all(self.locate_host(at).join(unmounted::PROJECTS));
         let _ = fs::remove_dir_all(format!("{}-backups", host.data_dir().display()));
         self.cluster.wipe(at);
         self.blank.insert(at);
@@ -356,9 +389,18 @@ impl Site {
 
     /// Joins a host as a new node. It keeps its volumes and its backups.
     pub async fn join(&mut self, at: usize) -> Result<(), jaco_client::Error> {
+        self.join_as(at, false).await
+    }
+
+    /// Works like [`Self::join`], for a server or a witness.
+    pub async fn join_as(&mut self, at: usize, is_witness: bool) -> Result<(), jaco_client::Error> {
         self.switch_off(at).await;
         self.cluster.wipe(at);
-        let token = self.client().issue_join_token(None).await?;
+        let token = if is_witness {
+            self.client().issue_witness_token(None).await?
+        } else {
+            self.client().issue_join_token(None).await?
+        };
 
         self.switch_on(at).await;
         self.cluster.client(at).join(&token.peer, &token.token).await?;

@@ -7,7 +7,10 @@ use jaco_engine::{
     testing::{cluster::host_name, network::NetworkConditions},
 };
 use jaco_model::model::{Availability, Health};
-use jaco_runtime::{container::Container, testing::Op};
+use jaco_runtime::{
+    container::{Container, DiskSpace},
+    testing::Op,
+};
 use tokio::time::Instant;
 
 use super::World;
@@ -29,6 +32,8 @@ pub(super) enum FaultStep {
     EmptyDisk(usize),
     RepairDisk(usize),
     RepairEngineDisk(usize),
+    MountDisk(usize),
+    EmptyVolumeDisk(usize),
     ResumeEngine(usize),
     ReconnectEngine(usize),
     RestoreEngineSpeed(usize, Op),
@@ -104,6 +109,11 @@ impl World {
             }
             FaultStep::RepairEngineDisk(host) => {
                 cluster.host(host).engine().set_disk_fault(None);
+            }
+            FaultStep::MountDisk(host) => self.mount_disk(host).await,
+            FaultStep::EmptyVolumeDisk(host) => {
+                let space = DiskSpace { used_bytes: 1 << 30, available_bytes: 99 << 30 };
+                cluster.host(host).engine().set_volume_disk(space);
             }
             FaultStep::ResumeEngine(host) => cluster.host(host).set_engine_hangs(false),
             FaultStep::ReconnectEngine(host) => {

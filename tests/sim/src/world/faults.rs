@@ -5,7 +5,10 @@ use std::time::Duration;
 use jaco_engine::testing::{cluster::host_name, network::NetworkConditions};
 use jaco_ingress::DnsProvider as _;
 use jaco_model::model::{Availability, Health};
-use jaco_runtime::{RuntimeError, container::label};
+use jaco_runtime::{
+    RuntimeError,
+    container::{DiskSpace, label},
+};
 
 use super::{World, fault_steps::FaultStep as Step};
 use crate::{
@@ -136,6 +139,12 @@ impl World {
                 self.plan(time, Step::RepairEngineDisk(host));
             }
             Kind::DestroyedDisk => self.destroy_disk(host).await,
+            Kind::UnmountedDisk => self.unmount_disk(host, time).await,
+            Kind::FullVolumeDisk => {
+                engine
+                    .set_volume_disk(DiskSpace { used_bytes: 99 << 30, available_bytes: 1 << 20 });
+                self.plan(time, Step::EmptyVolumeDisk(host));
+            }
             Kind::DeletedVolume(drawn, is_created_again) => {
                 self.delete_volume(drawn, is_created_again).await?;
             }

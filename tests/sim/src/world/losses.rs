@@ -6,19 +6,50 @@ use jaco_engine::testing::cluster::host_name;
 use jaco_model::model::MountSource;
 use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
 
-use super::{Upheaval, World, faults::STEP_TIMEOUT};
+use super::{Upheaval, World, fault_steps::FaultStep, faults::STEP_TIMEOUT};
 use crate::{invariants::Checked, ledger::files};
 
 impl World {
     pub(super) async fn destroy_disk(&mut self, at: usize) {
         self.site.switch_off(at).await;
-        let lost = files::collect(&self.site.locate_host(at));
+        let mut lost = files::collect(&self.site.locate_host(at));
+        lost.extend(files::collect(&self.site.locate_unmounted(at)));
         self.site.destroy_disk(at).await;
         self.commits[at] = 0;
 
         self.round.upheavals.insert(Upheaval::Loss);
         self.ledger.backups.release_node(&host_name(at));
         self.ledger.note_destroyed(&self.site, &lost);
+    }
+
+    pub(super) async fn unmount_disk(&mut self, at: usize, time: Duration) {
+        // Members of the last release cannot tell a directory from its mount point.
+        if self.site.has_unmounted_disk() || !self.is_upgraded() {
+            return self.note(format_args!("... which is left out"));
+        }
+
+        self.site.switch_off(at).await;
+        self.site.unmount_disk(at).await;
+        self.round.upheavals.insert(Upheaval::Loss);
+        self.plan(time, FaultStep::MountDisk(at));
+        self.start(at).await;
+    }
+
+    pub(super) async fn mount_disk(&mut self, at: usize) {
+        // The disk may have been destroyed meanwhile.
+        if !self.site.has_unmounted_disk() {
+            return;
+        }
+
+        self.site.switch_off(at).await;
+        let mut lost = files::collect(&self.site.locate_host(at));
+        self.site.mount_disk(at).await;
+        let returned = files::collect(&self.site.locate_host(at));
+        lost.retain(|write| !returned.contains(write));
+        if !lost.is_empty() {
+            self.ledger.note_destroyed(&self.site, &lost);
+        }
+        self.start(at).await;
     }
 
     /// Lists the hosts and the names of the recorded volumes that an engine would delete.

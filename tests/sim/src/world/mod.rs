@@ -34,7 +34,7 @@ use jaco_runtime::{
     container::{Container, ContainerRequest, ContainerRuntime as _, Labels, label},
     testing::FakeRuntime,
 };
-use jaco_state::state::State;
+use jaco_state::state::{Rules, State};
 use tokio::{sync::mpsc, time::Instant};
 
 pub use self::round::{Round, Upheaval};
@@ -101,6 +101,8 @@ pub struct World {
     voters: Vec<BTreeSet<NodeId>>,
     /// A host that has lost its disk and has not joined again.
     reinstalled: Option<usize>,
+    /// The last time at which a member had an earlier version.
+    held_at: Option<Duration>,
     /// The containers of each host at the last check.
     containers: Vec<Vec<Container>>,
 }
@@ -140,6 +142,7 @@ impl World {
             answers: mpsc::unbounded_channel(),
             voters: Vec::new(),
             reinstalled: None,
+            held_at: None,
             containers: Vec::new(),
         };
         for at in 0..hosts {
@@ -216,10 +219,10 @@ impl World {
     }
 
     /// Joins a host as a new node. It keeps its volumes and its backups.
-    pub(crate) async fn join(&mut self, at: usize) {
+    pub(crate) async fn join(&mut self, at: usize, is_witness: bool) {
         self.note(format_args!("{} joins", host_name(at)));
         self.commits[at] = 0;
-        let result = self.site.join(at).await;
+        let result = self.site.join_as(at, is_witness).await;
         self.accept(result);
         self.switch_on(at).await;
     }
@@ -317,6 +320,9 @@ impl World {
             |id| state.node(id).is_none_or(|node| node.availability == Availability::Leaving);
         if self.newest.nodes().any(|node| is_gone(node.id)) {
             self.round.upheavals.insert(Upheaval::Loss);
+        }
+        if !state.follows(Rules::CURRENT) {
+            self.held_at = Some(self.now());
         }
         self.newest = state;
     }

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use jaco_model::model::{Availability, NodeStatus};
+use jaco_model::model::Availability;
 
 use super::{World, name};
 use crate::{
     invariants::{Checked, Violation, require},
     scenario::{Deployment, Operation},
+    site::is_ready,
     upgrade::list_outdated,
 };
 
@@ -17,6 +18,8 @@ pub(crate) const REPAIR_INTERVAL: Duration = Duration::from_secs(15);
 const MAX_REPAIRS: u32 = 20;
 /// The time within which a cluster without faults must have finished its upgrade.
 const UPGRADE_TIMEOUT: Duration = Duration::from_mins(1);
+/// The time within which nodes have added to the records of an earlier version.
+const RECORDING_TIME: Duration = Duration::from_secs(5);
 
 impl World {
     /// Ends all faults, and waits until each host has a node that is ready.
@@ -59,6 +62,11 @@ impl World {
         repairs.is_empty()
     }
 
+    /// Returns whether the nodes have had time to record what only the current version knows.
+    pub(crate) fn is_upgraded(&self) -> bool {
+        self.held_at.is_none_or(|at| self.now() - at > RECORDING_TIME)
+    }
+
     /// Ends the remaining holds, and waits until all members have the current version.
     pub(crate) async fn finish_upgrade(&mut self) -> Checked {
         self.site.upgrade.hurry();
@@ -90,11 +98,13 @@ impl World {
                     Some(Operation::Avail(host, Availability::Leaving, true))
                 }
                 (Some(row), Some(id))
-                    if row.id == id && row.availability != Availability::Active =>
+                    if row.id == id
+                        && row.availability != Availability::Active
+                        && !state.is_witness(id) =>
                 {
                     Some(Operation::Avail(host, Availability::Active, false))
                 }
-                (Some(row), Some(id)) if row.id == id && row.status == NodeStatus::Ready => {
+                (Some(row), Some(id)) if row.id == id && is_ready(&state, row) => {
                     continue;
                 }
                 _ => None,

@@ -8,7 +8,16 @@ use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 pub(super) enum Command {
     Apply,
     ApplyChanged,
+    /// Changes the database's image or volumes, or makes them disposable.
+    ChangeDatabase,
+    /// Deploys a new build of the database.
+    Release,
+    Rename,
+    /// Commits a second stack with the same volume.
+    CopyStack,
+    Update,
     Rollback,
+    RollbackWithData,
     Stop,
     Scale,
     Delete,
@@ -39,6 +48,9 @@ pub(super) enum Command {
     Repair,
     SwitchOff,
     DestroyDisk,
+    UnmountDisk,
+    FillDisk,
+    AddWitness,
     /// Deletes a volume with `docker volume rm`, and perhaps creates it again.
     DeleteVolumeOnHost,
     BackUpCluster,
@@ -56,6 +68,11 @@ pub(super) enum Command {
 /// The commands in groups that need one another, each with its weight.
 const FEATURES: &[&[(Command, u32)]] = &[
     &[(Command::ApplyChanged, 5), (Command::Rollback, 3)],
+    &[(Command::ChangeDatabase, 6), (Command::Release, 2), (Command::Rollback, 1)],
+    &[(Command::Rename, 2), (Command::CopyStack, 2)],
+    &[(Command::Update, 6), (Command::RollbackWithData, 1)],
+    &[(Command::UnmountDisk, 3), (Command::FillDisk, 1)],
+    &[(Command::RemoveNode, 1), (Command::AddWitness, 3)],
     &[(Command::Stop, 2)],
     &[(Command::Scale, 1)],
     &[(Command::Delete, 3)],
@@ -85,6 +102,28 @@ const FEATURES: &[&[(Command, u32)]] = &[
 ];
 const ALWAYS: [(Command, u32); 2] = [(Command::Apply, 4), (Command::FollowHint, 3)];
 
+/// The share of commands that follow from the previous one, if any do.
+const SHARE_OF_SEQUELS: f64 = 0.7;
+
+impl Command {
+    /// Lists what people often do next. Chance alone would rarely bring four such commands in a row.
+    const fn list_sequels(self) -> &'static [Self] {
+        use Command::*;
+        match self {
+            Update => &[RollbackWithData, RollbackWithData, BackUpCluster, Move],
+            ChangeDatabase => &[RollbackWithData, RestoreCluster, ChangeDatabase, Apply],
+            Release => &[Release],
+            RollbackWithData => &[Delete, RestoreCluster, Apply],
+            Delete => &[Apply, Release],
+            DeleteWithVolumes => &[Apply, Undelete],
+            Move => &[BackUp, DeleteWithVolumes],
+            BackUp => &[RollbackWithData, DeleteWithVolumes, Restore, Update],
+            BackUpCluster => &[RollbackWithData, ChangeDatabase],
+            _ => &[],
+        }
+    }
+}
+
 /// The commands of one run.
 ///
 /// Each run has only some of the features. Its commands then meet more often, and a frequent fault
@@ -98,7 +137,13 @@ impl CommandMix {
         Self(chosen.flat_map(|feature| feature.iter().copied()).chain(ALWAYS).collect())
     }
 
-    pub(super) fn choose(&self, rng: &mut StdRng) -> Command {
+    pub(super) fn choose(&self, rng: &mut StdRng, previous: Command) -> Command {
+        if let Some(sequel) = previous.list_sequels().choose(rng)
+            && rng.random_bool(SHARE_OF_SEQUELS)
+        {
+            return *sequel;
+        }
+
         let chosen = self.0.choose_weighted(rng, |(_, weight)| *weight);
         chosen.expect("some commands are in every mix").0
     }

@@ -2,25 +2,18 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use jaco_client::{Error, Manifest};
-use jaco_model::model::{CopyRole, DeploymentName, Hazard, Intent};
+use jaco_client::Manifest;
+use jaco_model::model::{CopyRole, DeploymentName, Intent, VolumeDetails, VolumeState};
 
 use super::{
     operator::{Attempt, Checked, Operator},
-    project::{Project, VOLUMES},
+    project::Project,
 };
 use crate::{
     invariants::Violation,
     ledger::{Writer, backups::DEFAULT_KEEP, files, in_a_week, list_writers, select_volumes},
     workloads::named,
 };
-
-/// Returns the hazards that the operator confirms when asked. Nobody wants a second database.
-pub(super) fn list_confirmed(error: &Error) -> Vec<Hazard> {
-    let mut hazards = error.hazards();
-    hazards.retain(|hazard| *hazard != Hazard::VolumeShared);
-    hazards
-}
 
 /// What the deletion of a deployment does with its volumes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,13 +28,13 @@ impl Operator<'_> {
         self.choose(self.own.projects.clone()).expect("there is a project")
     }
 
-    fn choose_deployment(&mut self) -> Option<DeploymentName> {
+    pub(super) fn choose_deployment(&mut self) -> Option<DeploymentName> {
         let name = named::<DeploymentName>(self.choose_project().name);
         self.world.site.state().deployment(&name).map(|deployment| deployment.name.clone())
     }
 
     /// Waits until the replicas of a deployment do what it asks of them, as far as they can.
-    async fn settle(&mut self, name: &DeploymentName) -> Checked {
+    pub(super) async fn settle(&mut self, name: &DeploymentName) -> Checked {
         let began = self.world.site.elapsed();
         self.wait_until(|world| {
             let state = world.site.state();
@@ -49,52 +42,13 @@ impl Operator<'_> {
             let is_done = replicas.all(|replica| {
                 replica.intent == Intent::Run && replica.is_running() && state.is_current(replica)
             });
-            is_done || world.now() - began > Duration::from_secs(12)
+            let is_busy = state.is_using_safety_point(name);
+            (is_done && !is_busy) || world.now() - began > Duration::from_secs(12)
         })
         .await?;
 
         self.world.ledger.close_expectations(&self.world.site)?;
         Ok(Attempt::Made)
-    }
-
-    pub(super) async fn apply(&mut self, is_changed: bool) -> Checked {
-        let at = self.choose(0..self.own.projects.len()).expect("there is a project");
-        if is_changed {
-            self.own.projects[at].change(&mut self.own.rng);
-        }
-        let project = self.own.projects[at].clone();
-        self.note(format_args!("apply {}: {}", project.name, project.describe()));
-
-        let client = self.world.site.client();
-        let mut result = client.apply(project.to_apply()).await;
-        if let Err(error) = &result
-            && !list_confirmed(error).is_empty()
-        {
-            self.note(format_args!("  confirmed: {error}"));
-            let allow = list_confirmed(error);
-            result = client.apply(jaco_client::Apply { allow, ..project.to_apply() }).await;
-        }
-        if self.accept(result).is_none() {
-            return Ok(Attempt::Made);
-        }
-
-        for (key, protection) in project.list_volumes() {
-            let keep = protection.keep.unwrap_or(DEFAULT_KEEP);
-            self.world.ledger.backups.set_rule(&format!("{}/{key}", project.name), keep);
-            if protection.fails_over {
-                self.world.ledger.allow_failovers(project.name);
-            }
-        }
-        self.settle(&named::<DeploymentName>(project.name)).await
-    }
-
-    pub(super) async fn roll_back(&mut self) -> Checked {
-        let Some(name) = self.choose_deployment() else { return Ok(Attempt::Skipped) };
-
-        self.note(format_args!("rollback {name}"));
-        let result = self.world.site.client().rollback(&name, None).await;
-        self.accept(result);
-        self.settle(&name).await
     }
 
     pub(super) async fn stop(&mut self) -> Checked {
@@ -138,6 +92,9 @@ impl Operator<'_> {
         if self.accept(result).is_none() {
             return Ok(Attempt::Made);
         }
+        if deletion == Deletion::Purge {
+            self.world.ledger.expiries.exempt(name.clone());
+        }
 
         let is_own = select_volumes(name.as_str());
         if with_volumes {
@@ -150,13 +107,19 @@ impl Operator<'_> {
             self.world.ledger.writes.open(is_own);
             self.world.ledger.note_deletion(is_own);
         }
-        for (key, _) in VOLUMES {
+        for key in ["data", "data-2", "./data", "wal", "uploads"] {
             let id = format!("{name}/{key}");
             if with_volumes || volumes.iter().all(|volume| volume.id != *id) {
                 self.world.ledger.backups.set_rule(&id, DEFAULT_KEEP);
                 // The services no longer wait for a volume that was given up.
-                self.world.ledger.writes.open(|volume| volume == id);
+                self.world.ledger.writes.open_volume(&id);
             }
+        }
+        let directory = format!("{name}/./data");
+        let is_moved =
+            |volume: &VolumeDetails| volume.id == *directory && volume.state == VolumeState::InUse;
+        if with_volumes && self.world.is_upgraded() && volumes.iter().any(is_moved) {
+            self.world.ledger.writes.note_deleted(&directory);
         }
         self.settle(&name).await
     }
@@ -200,8 +163,8 @@ impl Operator<'_> {
             return Ok(Attempt::Skipped);
         }
 
-        let files = project.to_apply();
-        let mut manifest = Manifest::from_text(files.jaco, files.compose);
+        let [jaco, compose] = project.render();
+        let mut manifest = Manifest::from_text(jaco, compose);
         let result = manifest.set_preview("pr", Duration::from_hours(1));
         self.note(format_args!("preview of {source}"));
         if self.accept(result).is_none() {

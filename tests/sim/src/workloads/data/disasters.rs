@@ -6,7 +6,7 @@ use super::{
     exposure::{Disaster, Promise},
     operator::{Attempt, Checked, Operator, TICK},
 };
-use crate::ledger::{files, list_writers};
+use crate::ledger::{files, list_writers, names::to_ledger_id};
 
 impl Operator<'_> {
     pub(super) async fn back_up_to_share(&mut self) -> Attempt {
@@ -90,7 +90,9 @@ impl Operator<'_> {
         let writers = list_writers(&self.world.site);
         let written: Vec<_> = writers.iter().flat_map(|writer| &writer.volumes).collect();
         let mut promises = self.list_promises(disaster);
-        promises.retain(|promise| written.iter().any(|(id, _)| promise.volume.id == id.as_str()));
+        promises.retain(|promise| {
+            written.iter().any(|(id, _)| to_ledger_id(&promise.volume.id) == *id)
+        });
         promises
     }
 

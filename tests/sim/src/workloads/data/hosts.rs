@@ -10,11 +10,30 @@ use rand::RngExt as _;
 use super::operator::{Attempt, Checked, Operator, TICK};
 use crate::{
     fault::{FaultKind, UNTIL_REPAIRED},
+    invariants::require,
+    ledger::files,
+    site::Site,
     world::World,
 };
 
 /// A smaller cluster has no quorum without one of its nodes.
 const MIN_NODES_FOR_OUTAGE: usize = 3;
+
+/// Describes a volume that JACO has created, that has writes, and that lacks a row.
+fn find_unlisted(site: &Site) -> Option<String> {
+    let state = site.state();
+    for node in state.nodes() {
+        let at = site.find_host(&node.name);
+        for name in site.cluster.host(at).engine().volume_names() {
+            let has_writes = !files::read(&site.locate_host(at).join(&name)).is_empty();
+            let has_row = state.volume_record(&name.as_str().into(), node.id).is_some();
+            if name.starts_with("jaco_") && has_writes && !has_row {
+                return Some(format!("{} has {name}", node.name));
+            }
+        }
+    }
+    None
+}
 
 impl Operator<'_> {
     /// Chooses a node of a cluster that can do without one. Nodes with data are more likely.
@@ -129,7 +148,7 @@ impl Operator<'_> {
         }
 
         // The command has listed the unused volumes that stay on the host.
-        self.world.ledger.writes.open(|volume| left.iter().any(|left| left.id == volume));
+        left.iter().for_each(|volume| self.world.ledger.writes.open_volume(&volume.id));
         self.world.site.switch_off(self.world.site.find_host(&node)).await;
         self.world.ledger.backups.check_departure(&node)?;
         Ok(Attempt::Made)
@@ -146,10 +165,7 @@ impl Operator<'_> {
             return Ok(Attempt::Made);
         }
         self.world.ledger.backups.release_node(&node);
-        self.world
-            .ledger
-            .writes
-            .open(|volume| given_up.iter().any(|given_up| given_up.id == volume));
+        given_up.iter().for_each(|volume| self.world.ledger.writes.open_volume(&volume.id));
 
         if restores && let Some(volume) = self.choose(given_up) {
             self.restore(&volume.id).await?;
@@ -164,7 +180,7 @@ impl Operator<'_> {
         let Some(at) = self.choose(hosts) else { return Ok(Attempt::Skipped) };
 
         if !self.world.site.is_listed(at) {
-            return self.join(at).await;
+            return self.join(at, false).await;
         }
         if self.world.site.is_blank(at) {
             return self.remove_node_by_force(false).await;
@@ -176,8 +192,39 @@ impl Operator<'_> {
         Ok(Attempt::Made)
     }
 
-    async fn join(&mut self, at: usize) -> Checked {
-        self.world.join(at).await;
+    /// Joins a host that has left as a witness, unless the cluster has one.
+    pub(super) async fn add_witness(&mut self) -> Checked {
+        let state = self.world.site.state();
+        let has_witness = state.nodes().any(|node| state.is_witness(node.id));
+        let left = self.world.site.hosts().find(|at| !self.world.site.is_listed(*at));
+        match left.filter(|_| !has_witness && self.world.site.is_whole()) {
+            Some(at) => self.join(at, true).await,
+            None => Ok(Attempt::Skipped),
+        }
+    }
+
+    /// Lets a fault strike the disk of a host with data, and waits for its end.
+    pub(super) async fn disturb_disk(&mut self, kind: FaultKind) -> Checked {
+        let Some(node) = self.choose_dispensable() else { return Ok(Attempt::Skipped) };
+        let time = TICK * self.own.rng.random_range(10..80);
+
+        self.world.inject(kind.on(self.world.site.find_host(&node), time)).await?;
+        self.pass(time).await?;
+        self.wait_until(|world| world.site.is_whole()).await?;
+        self.check_listed().await?;
+        Ok(Attempt::Made)
+    }
+
+    /// Checks that the cluster lists each volume with writes that its nodes have.
+    async fn check_listed(&mut self) -> Checked<()> {
+        let is_listed = self.wait_until(|world| find_unlisted(&world.site).is_none()).await?;
+        require(is_listed || !self.world.is_upgraded(), "storage that turns up is listed", || {
+            find_unlisted(&self.world.site).unwrap_or_default()
+        })
+    }
+
+    async fn join(&mut self, at: usize, is_witness: bool) -> Checked {
+        self.world.join(at, is_witness).await;
 
         let is_ready =
             |world: &World| world.site.is_up(at) && !world.site.state().is_down(&host_name(at));
@@ -204,7 +251,7 @@ impl Operator<'_> {
         let first = self.choose(self.world.site.hosts()).expect("there are hosts");
         self.world.inject(FaultKind::OldRestore.on(first, Duration::ZERO)).await?;
         for at in self.world.site.hosts().filter(|at| *at != first) {
-            self.join(at).await?;
+            self.join(at, false).await?;
         }
         self.wait_until(|world| world.site.is_whole()).await?;
 

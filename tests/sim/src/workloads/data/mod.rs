@@ -5,6 +5,7 @@
 
 mod applications;
 mod command;
+mod commits;
 mod deployments;
 mod disasters;
 mod exposure;
@@ -12,9 +13,11 @@ mod hosts;
 mod operator;
 mod project;
 mod recovery;
+mod revisions;
 mod transfers;
 
 use async_trait::async_trait;
+use jaco_model::model::DeploymentName;
 use rand::{RngExt as _, rngs::StdRng};
 
 use self::{
@@ -42,6 +45,12 @@ pub struct DataWorkload {
     is_alone: bool,
     /// True once the backups go to the file server.
     uses_share: bool,
+    /// True if no member had an earlier version during the set-up.
+    has_begun_upgraded: bool,
+    /// The number of commits so far.
+    commits: u32,
+    /// The deployment, the revision and the digest of the last update.
+    last_update: Option<(DeploymentName, u64, String)>,
 }
 
 impl DataWorkload {
@@ -59,8 +68,21 @@ impl DataWorkload {
         }
 
         let commands = CommandMix::draw(&mut rng);
-        let mut own = Self { rng, projects, commands, is_alone, uses_share: false };
-        Operator { world, own: &mut own }.carry_out(Command::Apply).await?;
+        let mut own = Self {
+            rng,
+            projects,
+            commands,
+            is_alone,
+            uses_share: false,
+            has_begun_upgraded: world.is_upgraded(),
+            commits: 0,
+            last_update: None,
+        };
+        let mut operator = Operator { world, own: &mut own };
+        for project in operator.own.projects.clone() {
+            operator.prepare(&project).await;
+        }
+        operator.carry_out(Command::Apply).await?;
         Ok(own)
     }
 }
@@ -83,9 +105,11 @@ impl Workload for DataWorkload {
     async fn lead(&mut self, world: &mut World) -> Checked<Option<Fault>> {
         let mut left = if self.is_alone { COMMANDS_ALONE } else { COMMANDS_MIXED };
         let mut operator = Operator { world, own: self };
+        let mut previous = Command::Apply;
         while left > 0 {
-            let command = operator.own.commands.choose(&mut operator.own.rng);
+            let command = operator.own.commands.choose(&mut operator.own.rng, previous);
             if operator.carry_out(command).await? == Attempt::Made {
+                previous = command;
                 left -= 1;
             }
         }

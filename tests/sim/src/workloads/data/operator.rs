@@ -6,8 +6,13 @@ use jaco_model::model::{DeploymentName, VolumeDetails};
 use rand::{RngExt as _, seq::IteratorRandom as _};
 use tokio::time::timeout;
 
-use super::{DataWorkload, command::Command, deployments::Deletion};
-use crate::{fault::FaultKind, invariants::Violation, ledger::WEEK, world::World};
+use super::{DataWorkload, command::Command, deployments::Deletion, revisions::Change};
+use crate::{
+    fault::FaultKind,
+    invariants::Violation,
+    ledger::{WEEK, names::to_application},
+    world::World,
+};
 
 /// The unit of the operator's pauses.
 pub(super) const TICK: Duration = Duration::from_millis(700);
@@ -50,8 +55,17 @@ impl Operator<'_> {
 
     async fn dispatch(&mut self, command: Command) -> Checked {
         match command {
-            Command::Apply => self.apply(false).await,
-            Command::ApplyChanged => self.apply(true).await,
+            Command::Apply => self.change_and_deploy(Change::Nothing).await,
+            Command::ApplyChanged => self.change_and_deploy(Change::Ordinary).await,
+            Command::ChangeDatabase => self.change_and_deploy(Change::Database).await,
+            Command::Release => self.change_and_deploy(Change::Build).await,
+            Command::Rename => self.rename().await,
+            Command::CopyStack => self.copy_stack().await,
+            Command::Update => self.update().await,
+            Command::RollbackWithData => self.roll_back_with_data().await,
+            Command::UnmountDisk => self.disturb_disk(FaultKind::UnmountedDisk).await,
+            Command::FillDisk => self.disturb_disk(FaultKind::FullVolumeDisk).await,
+            Command::AddWitness => self.add_witness().await,
             Command::Rollback => self.roll_back().await,
             Command::Stop => self.stop().await,
             Command::Scale => self.scale().await,
@@ -125,7 +139,10 @@ impl Operator<'_> {
 
     /// Returns whether a deployment is one of its projects, or a preview or a drill of one.
     pub(super) fn is_own(&self, deployment: &DeploymentName) -> bool {
-        self.own.projects.iter().any(|project| deployment.as_str().contains(project.name))
+        self.own
+            .projects
+            .iter()
+            .any(|project| deployment.as_str().contains(to_application(project.name)))
     }
 
     pub(super) async fn list_volumes(&self) -> Vec<VolumeDetails> {

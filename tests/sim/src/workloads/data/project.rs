@@ -1,10 +1,12 @@
 //! Describes the applications of the ledger's runs, and changes them at random.
 
-use std::fmt::Write as _;
-
-use jaco_client::Apply;
 use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 use serde_json::{Map, Value, json};
+
+use crate::ledger::names::{RENAMED, to_application};
+
+/// The major versions of the database. Each migrates the files of the earlier ones.
+pub(super) const MAJORS: std::ops::RangeInclusive<u32> = 15..=18;
 
 /// The volumes that services write to, each with its service. They are mounted at `/<key>`.
 pub(super) const VOLUMES: [(&str, &str); 3] = [("data", "db"), ("wal", "db"), ("uploads", "web")];
@@ -16,6 +18,7 @@ pub(super) struct Protection {
     pub(super) keep: Option<u32>,
     has_copy: bool,
     pub(super) fails_over: bool,
+    is_disposable: bool,
 }
 
 impl Protection {
@@ -23,10 +26,20 @@ impl Protection {
         let is_scheduled = rng.random_bool(0.6);
         let keep = *[None, None, Some(1), Some(2), Some(12)].choose(rng).expect("it has values");
         let has_copy = rng.random_bool(0.4);
-        Self { is_scheduled, keep, has_copy, fails_over: has_copy && rng.random_bool(0.4) }
+        Self {
+            is_scheduled,
+            keep,
+            has_copy,
+            fails_over: has_copy && rng.random_bool(0.4),
+            is_disposable: false,
+        }
     }
 
     fn to_settings(self) -> Value {
+        if self.is_disposable {
+            return json!({"disposable": true});
+        }
+
         let mut backup = Map::new();
         if self.is_scheduled {
             backup.insert("schedule".to_owned(), json!("@hourly"));
@@ -49,17 +62,39 @@ impl Protection {
     }
 }
 
+/// The storage of the database's tables.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum TableStorage {
+    /// The volume `data`.
+    Volume,
+    /// The same volume under another key, which is other data.
+    RenamedVolume,
+    /// A volume with a `name`.
+    Named,
+    /// A volume that the operator has created on a host.
+    External,
+    /// The directory `./data` of a host.
+    Directory,
+}
+
 /// The files of one deployment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Project {
     pub(super) name: &'static str,
-    version: u32,
-    /// True if the volume `data` has a `name`.
-    has_name: bool,
+    pub(super) version: u32,
+    /// True if the files are committed instead of applied.
+    pub(super) is_in_git: bool,
+    pub(super) storage: TableStorage,
+    /// True if each volume has the `name` that it had before the deployment was renamed.
+    pub(super) keeps_names: bool,
+    pub(super) major: u32,
+    /// True if a service fails after the database has started, so that the rollout is undone.
+    pub(super) is_broken: bool,
+    has_safety_points: bool,
     /// The only node on which the database may run.
     pinned_to: Option<String>,
     /// True if the database writes to a second volume.
-    has_wal: bool,
+    pub(super) has_wal: bool,
     /// True if there is a second writer, and a third service that reads the volumes of both.
     has_uploads: bool,
     /// The protection of each of [`VOLUMES`].
@@ -68,11 +103,19 @@ pub(super) struct Project {
 
 impl Project {
     pub(super) fn draw(rng: &mut StdRng, name: &'static str) -> Self {
+        use TableStorage::*;
+        let storages = [Volume, Volume, Volume, Named, External, Directory, Directory];
+        let storage = *storages.choose(rng).expect("it has values");
         let mut project = Self {
             name,
             version: 1,
-            has_name: rng.random_bool(0.3),
-            pinned_to: rng.random_bool(0.25).then(|| "b".to_owned()),
+            is_in_git: storage != Directory && rng.random_bool(0.35),
+            storage,
+            keeps_names: false,
+            major: *MAJORS.start(),
+            is_broken: false,
+            has_safety_points: rng.random_bool(0.4),
+            pinned_to: (storage != Directory && rng.random_bool(0.25)).then(|| "b".to_owned()),
             has_wal: rng.random_bool(0.4),
             has_uploads: rng.random_bool(0.3),
             protection: Default::default(),
@@ -96,23 +139,86 @@ impl Project {
         }
     }
 
+    /// Changes something that can harm the database. The rollout often fails.
+    pub(super) fn change_database(&mut self, rng: &mut StdRng) {
+        self.version += 1;
+        self.is_broken = rng.random_bool(0.4);
+        match (rng.random_range(0..7), self.storage) {
+            (0 | 1, _) => {
+                self.major = (self.major + 1).min(*MAJORS.end());
+                self.has_wal |= rng.random::<bool>();
+            }
+            (2, _) => self.major = (self.major - 1).max(*MAJORS.start()),
+            (3, TableStorage::Volume) => self.storage = TableStorage::RenamedVolume,
+            (3, TableStorage::RenamedVolume) => self.storage = TableStorage::Volume,
+            (4, _) => self.has_wal = !self.has_wal,
+            _ => {
+                let is_disposable = !self.protection[0].is_disposable;
+                self.protection = [Protection { is_disposable, ..Protection::default() }; 3];
+            }
+        }
+    }
+
+    /// Returns the project under its second name, unless it has that already.
+    pub(super) fn rename(&self) -> Option<Self> {
+        let name =
+            ["store-2", "stage-2"].into_iter().find(|name| to_application(name) == self.name)?;
+        (self.storage != TableStorage::Directory).then(|| Self { name, ..self.clone() })
+    }
+
     pub(super) const fn is_pinned(&self) -> bool {
         self.pinned_to.is_some()
     }
 
-    /// Lists the keys of the volumes with their protection.
-    pub(super) fn list_volumes(&self) -> Vec<(&'static str, Protection)> {
-        let is_declared = [true, self.has_wal, self.has_uploads];
-        let declared = (0..VOLUMES.len()).filter(|at| is_declared[*at]);
-        declared.map(|at| (VOLUMES[at].0, self.protection[at])).collect()
+    /// Returns whether an apply must take a safety point of the database.
+    pub(super) const fn saves_tables(&self) -> bool {
+        self.has_safety_points && !self.protection[0].is_disposable
     }
 
-    /// Returns the files. JSON is valid YAML.
-    pub(super) fn to_apply(&self) -> Apply {
+    pub(super) fn name_image(&self, major: u32) -> String {
+        format!("{}/postgres:{major}", to_application(self.name))
+    }
+
+    /// Returns the name in the engine of a table storage that has one of its own.
+    pub(super) fn name_tables(&self) -> String {
+        format!("{}-pgdata", to_application(self.name))
+    }
+
+    fn name_key(&self) -> String {
+        match self.storage {
+            TableStorage::RenamedVolume => format!("data{RENAMED}"),
+            TableStorage::Directory => "./data".to_owned(),
+            _ => "data".to_owned(),
+        }
+    }
+
+    /// Lists the keys of the volumes with their protection.
+    pub(super) fn list_volumes(&self) -> Vec<(String, Protection)> {
+        let mut volumes = vec![(self.name_key(), self.protection[0])];
+        volumes.extend(self.has_wal.then(|| ("wal".to_owned(), self.protection[1])));
+        volumes.extend(self.has_uploads.then(|| ("uploads".to_owned(), self.protection[2])));
+        volumes
+    }
+
+    fn declare(&self, key: &str) -> Value {
+        match (key, self.storage) {
+            ("data", TableStorage::Named) => json!({"name": self.name_tables()}),
+            ("data", TableStorage::External) => {
+                json!({"name": self.name_tables(), "external": true})
+            }
+            _ if self.keeps_names => {
+                json!({"name": format!("jaco_{}_{key}", to_application(self.name))})
+            }
+            _ => json!({}),
+        }
+    }
+
+    /// Returns the jaco.yaml and the compose file. JSON is valid YAML.
+    pub(super) fn render(&self) -> [String; 2] {
         let environment = json!({"VERSION": self.version.to_string()});
-        let mut db = json!({"image": "postgres:15", "environment": environment});
-        db["volumes"] =
-            if self.has_wal { json!(["data:/data", "wal:/wal"]) } else { json!(["data:/data"]) };
+        let tables = format!("{}:/data", self.name_key());
+        let mut db = json!({"image": self.name_image(self.major), "environment": environment});
+        db["volumes"] = if self.has_wal { json!([tables, "wal:/wal"]) } else { json!([tables]) };
         if let Some(node) = &self.pinned_to {
             db["deploy"] =
                 json!({"placement": {"constraints": [format!("node.hostname == {node}")]}});
@@ -121,33 +227,30 @@ impl Project {
         let mut compose = json!({"services": {"db": db}, "volumes": {}});
         if self.has_uploads {
             compose["services"]["web"] = json!({"image": "app:1", "volumes": ["uploads:/uploads"]});
-            compose["services"]["saver"] =
-                json!({"image": "app:1", "volumes": ["data:/data:ro", "uploads:/uploads:ro"]});
+            compose["services"]["saver"] = json!({"image": "app:1", "volumes": [format!("{tables}:ro"), "uploads:/uploads:ro"]});
+        }
+        if self.is_broken {
+            let command = ["sh", "-c", "exit 1"];
+            compose["services"]["api"] =
+                json!({"image": "app:1", "command": command, "depends_on": ["db"]});
         }
 
         let mut jaco = json!({"deployment": self.name, "volumes": {}});
+        if self.has_safety_points {
+            jaco["safety_point"] = json!(true);
+        }
         for (key, protection) in self.list_volumes() {
-            compose["volumes"][key] = json!({});
-            jaco["volumes"][key] = protection.to_settings();
+            if !key.starts_with('.') {
+                compose["volumes"][&key] = self.declare(&key);
+            }
+            jaco["volumes"][&key] = protection.to_settings();
         }
-        if self.has_name {
-            compose["volumes"]["data"] = json!({"name": format!("{}-pgdata", self.name)});
-        }
-        Apply { jaco: jaco.to_string(), compose: compose.to_string(), ..Apply::default() }
+        [jaco.to_string(), compose.to_string()]
     }
 
     /// Describes the files in one line.
     pub(super) fn describe(&self) -> String {
-        let mut line = format!("version {}", self.version);
-        if self.has_name {
-            line += ", with `name`";
-        }
-        if let Some(node) = &self.pinned_to {
-            let _ = write!(line, ", on {node}");
-        }
-        for (key, protection) in self.list_volumes() {
-            let _ = write!(line, ", {key} {}", protection.to_settings());
-        }
-        line
+        let [jaco, compose] = self.render();
+        format!("{jaco} {compose}").replace('"', "")
     }
 }

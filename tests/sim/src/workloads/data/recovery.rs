@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use jaco_client::{Error, RestoreOptions, StartedTransfer, UndeleteOptions};
-use jaco_model::model::{CopyId, CopyRole, Hazard, VolumeBackup};
+use jaco_model::model::{CopyId, CopyRole, Hazard, StorageName, VolumeBackup};
 
 use super::operator::{Attempt, Checked, Operator};
-use crate::ledger::files;
+use crate::{invariants::require, ledger::files};
 
 const CONFIRMED: [Hazard; 2] = [Hazard::VolumeReplaced, Hazard::VolumeLeftOut];
 
@@ -24,7 +24,25 @@ impl Operator<'_> {
         let options = UndeleteOptions::new().with_allowed(CONFIRMED);
         let started =
             self.world.site.client().volume(volume.id.clone()).start_undelete(&options).await;
-        self.follow_reinstatement(started).await
+        self.follow_reinstatement(started).await?;
+        self.check_undeleted(&volume.name).await?;
+        Ok(Attempt::Made)
+    }
+
+    /// Checks that a volume which has left the trash still counts the backups of its data.
+    async fn check_undeleted(&mut self, name: &StorageName) -> Checked<()> {
+        let Ok(list) = self.world.site.client().volume_backups(None).await else { return Ok(()) };
+        let state = self.world.site.state();
+        let Some(data) = state.used_volume(name).map(|record| record.data_lineage()) else {
+            return Ok(());
+        };
+
+        let is_backed_up = list.backups.iter().any(|backup| {
+            backup.find_volume(name).is_some() && data.parent == Some(backup.lineages.of(name).id)
+        });
+        let is_judged = self.world.fault_count == 0 && self.own.has_begun_upgraded;
+        let is_forgotten = is_backed_up && is_judged && state.backup_status(name).is_none();
+        require(!is_forgotten, "an undeleted volume keeps its backups", || name.to_string())
     }
 
     pub(super) async fn restore_any_copy(&mut self) -> Checked {

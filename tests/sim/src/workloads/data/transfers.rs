@@ -22,13 +22,14 @@ use crate::{
     ledger::{
         files::{self, Write},
         list_writers,
+        names::{to_application, to_ledger_id},
     },
     world::World,
 };
 
 fn find_service(volume: &str) -> Option<&'static str> {
     let (_, key) = volume.split_once('/')?;
-    VOLUMES.iter().find(|(known, _)| *known == key).map(|(_, service)| *service)
+    VOLUMES.iter().find(|(known, _)| key.contains(known)).map(|(_, service)| *service)
 }
 
 impl Operator<'_> {
@@ -163,19 +164,19 @@ impl Operator<'_> {
         let stored = restore.list_backups().flat_map(|backup| &backup.volumes);
         for (volume, stored) in restore.volumes.iter().zip(stored) {
             let is_of_same_writer = find_service(&volume.id) == find_service(named);
-            if is_of_same_writer || written.iter().all(|id| volume.id != id.as_str()) {
-                installs.insert(volume.id.to_string(), Write::from_size(stored.bytes));
+            if is_of_same_writer || written.iter().all(|id| to_ledger_id(&volume.id) != **id) {
+                installs.insert(to_ledger_id(&volume.id), Write::from_size(stored.bytes));
             }
         }
 
         if may_leave_out {
-            installs.extend(restore.emptied.iter().map(|volume| (volume.id.to_string(), None)));
+            installs.extend(restore.emptied.iter().map(|volume| (to_ledger_id(&volume.id), None)));
         }
 
         for writer in &writers {
             let ids = || writer.volumes.iter().map(|(id, _)| id);
             if !may_leave_out
-                && ids().any(|id| id == named)
+                && ids().any(|id| *id == to_ledger_id(named))
                 && let Some(left) = ids().find(|id| !installs.contains_key(*id))
             {
                 return Err(Violation {
@@ -320,6 +321,7 @@ impl Operator<'_> {
         let result = self.world.site.client().remove_copy(copy.id.clone()).await;
         if self.accept(result).is_some() {
             self.world.ledger.writes.release(&named, |_| true, self.world.site.now());
+            self.world.ledger.expiries.release(&copy.id);
         }
         Ok(Attempt::Made)
     }
@@ -352,7 +354,9 @@ impl Operator<'_> {
             _ => return Ok(Attempt::Skipped),
         };
         if self.accept(result).is_some() {
-            self.world.ledger.writes.open(|other| other == volume);
+            self.world.ledger.writes.open_volume(volume);
+            let (deployment, _) = volume.split_once('/').unwrap_or_default();
+            self.world.ledger.images.open(to_application(deployment));
         }
         Ok(Attempt::Made)
     }

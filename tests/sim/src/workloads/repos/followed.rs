@@ -73,6 +73,7 @@ impl FollowedRepo<'_> {
         let mut problems = self.0.client().problems().await.expect("a node responds");
         problems.retain(|problem| {
             problem.kind == ProblemKind::Repository
+                && problem.id.contains(REPO)
                 && problem.recovered_at.or(problem.ended_at).is_none()
         });
         problems

@@ -56,6 +56,16 @@ pub fn resolve(
         ClientMachine::Remote(has_data) => ("laptop", has_data),
     };
     let directory = format!("/nonexistent/{place}/{}", deployment.name());
+    resolve_in(directory, has_data, [jaco, compose], options)
+}
+
+/// Resolves a jaco.yaml and a compose file in a directory of their client, which may have `./data`.
+pub(crate) fn resolve_in(
+    directory: String,
+    has_data: bool,
+    [jaco, compose]: [Source; 2],
+    options: &ResolveOptions,
+) -> Result<(Apply, Option<Vec<u8>>), Vec<Diagnostic>> {
     let disk = ClientDisk { directory, has_data, packed: RefCell::default() };
     let resolved = resolve_with(&jaco, &compose, &disk, options)?;
     let apply = Apply {

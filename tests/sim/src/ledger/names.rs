@@ -1,0 +1,52 @@
+//! Gives data the same name in the ledger, whatever its deployment and its storage are called. Pure.
+
+use jaco_model::model::{Mount, MountSource, PATH_VOLUME_PREFIX};
+
+/// Ends the name of a deployment or a volume that was renamed.
+pub(crate) const RENAMED: &str = "-2";
+/// Ends the name of a deployment whose files are a copy of another one's.
+pub(crate) const COPIED: &str = "-copy";
+
+/// Returns the first name of a deployment.
+pub(crate) fn to_application(deployment: &str) -> &str {
+    let original = deployment.strip_suffix(RENAMED).or(deployment.strip_suffix(COPIED));
+    original.unwrap_or(deployment)
+}
+
+/// Returns the id that a volume has under the first name of its deployment.
+pub(crate) fn to_ledger_id(volume: &str) -> String {
+    let (deployment, key) = volume.split_once('/').unwrap_or((volume, ""));
+    format!("{}/{key}", to_application(deployment))
+}
+
+/// Returns the application and the path in its containers at which a volume is mounted.
+pub(super) fn to_mount_point(volume: &str) -> String {
+    volume.strip_suffix(RENAMED).unwrap_or(volume).replace("/./", "/")
+}
+
+/// Returns the id of a mount's data, and its name in the engine or its path on the host.
+pub(super) fn identify<'a>(application: &str, mount: &'a Mount) -> Option<(String, &'a str)> {
+    let target = &mount.target;
+    match &mount.source {
+        MountSource::Bind { path, .. } if mount.as_content().is_none() => {
+            Some((format!("{application}/.{target}"), path))
+        }
+        MountSource::Volume { name, .. } => {
+            let id = if name.starts_with(PATH_VOLUME_PREFIX) || name.contains("_dir.") {
+                format!("{application}/.{target}")
+            } else if name.ends_with(RENAMED) {
+                format!("{application}{target}{RENAMED}")
+            } else {
+                format!("{application}{target}")
+            };
+            Some((id, name))
+        }
+        _ => None,
+    }
+}
+
+/// Returns a test for the ids of a deployment's volumes.
+pub(crate) fn select_volumes(deployment: &str) -> impl Fn(&str) -> bool + Copy {
+    let application = to_application(deployment);
+    move |volume| volume.split_once('/').is_some_and(|(owner, _)| owner == application)
+}
