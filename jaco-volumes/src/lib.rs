@@ -25,6 +25,6 @@ pub use error::CopyError;
 pub use last_write::find_last_write;
 pub use mirror::{Mirror, MirrorSelection};
 pub use source::{CopyMessage, CopySource, PassKind};
-pub use space::{TreeSize, is_short_of_space, measure, probe_disk, usable_bytes};
+pub use space::{TreeSize, measure, probe_disk, usable_bytes};
 pub use walk::Roots;
 pub use worker::{Cancellation, LowPriorityThread};

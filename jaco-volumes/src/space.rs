@@ -77,16 +77,6 @@ pub fn usable_bytes(path: &Path) -> io::Result<u64> {
     Ok(free.saturating_sub(reserved))
 }
 
-/// Returns whether the disk with this path is about to run out of [usable](usable_bytes) space.
-///
-/// # Errors
-/// Fails if the path does not exist.
-#[doc(hidden)]
-pub fn is_short_of_space(path: &Path) -> io::Result<bool> {
-    let DiskSpace { free, reserved } = DiskSpace::measure(path)?;
-    Ok(free < 2 * reserved)
-}
-
 /// Writes a few temporary files into a directory. Free space does not show that this works: the disk
 /// may be read-only, out of inodes or over its quota.
 ///

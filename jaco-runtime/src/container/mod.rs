@@ -40,7 +40,7 @@ pub use jaco_model::model::{
 use jaco_model::model::{DiskFault, Timestamp};
 pub use labels::{Labels, label};
 pub use types::*;
-pub use volumes::{ContainerMounts, EngineVolume};
+pub use volumes::{ContainerMounts, EngineVolume, identify_directory};
 
 /// A container engine.
 ///

@@ -3,10 +3,12 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
+    os::unix::fs::MetadataExt as _,
     path::PathBuf,
+    time::UNIX_EPOCH,
 };
 
-use jaco_model::model::binds_host_directory;
+use jaco_model::model::{DirectoryIdentity, binds_host_directory};
 
 use super::Labels;
 
@@ -28,6 +30,25 @@ pub struct EngineVolume {
     /// A file in which the node may mark whose data the volume has. Containers must not see it, and it must be removed with
     /// the volume. Without it, the node cannot tell the volume from a later one with the same name.
     pub lineage_file: Option<PathBuf>,
+    /// True if the engine keeps its files in a directory that this process cannot see, for example because their disk has
+    /// failed. Nothing can then be said about its data.
+    pub is_out_of_reach: bool,
+}
+
+/// Returns the identity of the directory at a path.
+///
+/// # Errors
+/// Fails if this process sees no directory there.
+#[doc(hidden)]
+pub fn identify_directory(path: &str) -> io::Result<DirectoryIdentity> {
+    let status = fs::metadata(path)?;
+    if !status.is_dir() {
+        return Err(io::ErrorKind::NotADirectory.into());
+    }
+
+    let age = status.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    let created_at = age.and_then(|age| u64::try_from(age.as_nanos()).ok()).filter(|at| *at > 0);
+    Ok(DirectoryIdentity { path: path.to_owned(), inode: status.ino(), created_at })
 }
 
 impl EngineVolume {
@@ -41,13 +62,13 @@ impl EngineVolume {
         (is_bound && device.is_absolute() && device.is_dir()).then_some(device)
     }
 
-    /// Returns whether the volume is known to have other data than the lineage with this id, which was marked on it.
+    /// Returns whether the volume cannot show the lineage with this id, which was marked on it.
     ///
     /// # Errors
     /// Fails if the mark cannot be read.
     #[doc(hidden)]
     pub fn lacks_lineage(&self, id: &str) -> io::Result<bool> {
-        let Some(file) = &self.lineage_file else { return Ok(false) };
+        let Some(file) = &self.lineage_file else { return Ok(self.is_out_of_reach) };
         match fs::read_to_string(file) {
             Ok(mark) => Ok(mark.lines().next() != Some(id)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),

@@ -85,6 +85,7 @@ fn describe_volume(found: Volume) -> EngineVolume {
         options: found.options.into_iter().collect(),
         path: None,
         lineage_file: None,
+        is_out_of_reach: false,
     };
 
     let directory = PathBuf::from(found.mountpoint);
@@ -95,5 +96,6 @@ fn describe_volume(found: Volume) -> EngineVolume {
         }
         volume.path = Some(directory);
     }
+    volume.is_out_of_reach = volume.is_plain_directory() && volume.path.is_none();
     volume
 }

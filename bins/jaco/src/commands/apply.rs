@@ -30,10 +30,11 @@ use crate::{
 - project-replaced: the deployment named after this directory is probably another project
 - job-interrupted: a running job is stopped; without this, the apply waits for it
 - port-closed: a working route or published port would lead to a port on which nothing listens
-- protection-weakened: a lower `keep` may delete backups of a volume
+- protection-weakened: existing data would lose backups, its standing copy or its failover
 - volume-left-out: only for a restore, which lacks a volume to which the same container writes
 - volume-replaced: only for `volume undelete`, which would replace a volume
-- volume-detached: only for `repo sync`, whose commit takes a service's data away from it
+- volume-detached: a service would lose its data, or start empty although that exists
+- image-downgraded: an older database, or a build that was rolled back, would start on the data
 - variable-lost: only for `repo sync`, whose commit lacks a variable that has had a value
 - partial-safety-point: only for `update`, whose safety point would lack some data")]
 pub struct ApplyArgs {

@@ -29,19 +29,22 @@ pub enum Hazard {
     JobInterrupted,
     /// A route or a published port that works would lead to a port on which the running containers do not listen.
     PortClosed,
-    /// A lower `keep` would delete backups of a volume.
+    /// Existing data would lose its backups, its standing copy, its failover or its safety points, or
+    /// become disposable.
     ProtectionWeakened,
     /// A restore would leave out a volume to which the same container writes.
     VolumeLeftOut,
     /// A volume from the trash would replace one that was created since.
     VolumeReplaced,
-    /// A commit would take a service's data away from it. For an apply by hand, this is a warning.
+    /// A service would lose its data, or start on empty or older data although other data exists.
     VolumeDetached,
     /// A commit would deploy a service without the value that a variable has had.
     VariableLost,
     /// An update could not be undone completely, because the deployment writes to data that a safety
     /// point cannot contain.
     PartialSafetyPoint,
+    /// An older image, or one whose update was rolled back, would start on data that it may damage.
+    ImageDowngraded,
 }
 
 impl Hazard {
@@ -59,6 +62,7 @@ impl Hazard {
         Self::VolumeDetached,
         Self::VariableLost,
         Self::PartialSafetyPoint,
+        Self::ImageDowngraded,
     ];
 
     /// Returns the stable name, as `--allow` takes it.
@@ -77,6 +81,7 @@ impl Hazard {
             Self::VolumeDetached => "volume-detached",
             Self::VariableLost => "variable-lost",
             Self::PartialSafetyPoint => "partial-safety-point",
+            Self::ImageDowngraded => "image-downgraded",
         }
     }
 

@@ -214,7 +214,7 @@ pub use volumes::exposure::{
     RecoverySource, VolumeExposure,
 };
 pub use volumes::ids::{CopyId, StorageName, TransferId, VolumeBackupId, VolumeId};
-pub use volumes::lineage::{Lineage, Lineages};
+pub use volumes::lineage::{DirectoryIdentity, Lineage, Lineages};
 pub use volumes::path::{
     binds_host_directory, directory_of_key, file_volume_name, image_repository, is_in_memory,
     is_system_path, is_time_zone, key_of_directory, match_path_suffix, network_address, path_below,

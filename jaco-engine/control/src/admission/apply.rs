@@ -13,15 +13,16 @@ use jaco_model::{
 };
 use jaco_state::{
     command::{
-        ApplyDeployment, ApplyWithVolumes, Command, Outcome, SafetyRequest, bind_to_volumes,
+        ApplyDeployment, ApplyWithVolumes, Command, EarlierVersion, Outcome, RecordVolumes,
+        SafetyRequest, bind_to_volumes,
     },
     seal::{self, Keyring},
-    state::{InactiveServices, State, VolumeRecord},
+    state::{InactiveServices, State, VolumeRecord, host_path_name},
 };
 use prost::Message as _;
 
 use super::{
-    ImagePorts, StorageFacts, dumps, file,
+    ImagePorts, ProposedRevision, Review, RevisionCause, StorageFacts, dumps, file,
     gate::{self, Effect, Proposal},
     guards, open_definition, permit_change, reach,
     repos::CommitApply,
@@ -54,6 +55,8 @@ pub struct AdmittedManifest {
     /// The commit from which it comes.
     commit: Option<CommitApply>,
     pub(super) safety_point: Option<SafetyRequest>,
+    /// The versions that the kept data of a deleted deployment has had.
+    pub(super) earlier: Vec<EarlierVersion>,
 }
 
 impl AdmittedManifest {
@@ -70,11 +73,33 @@ impl AdmittedManifest {
             translated_with: self.translated_with,
             source: self.commit.map(|commit| commit.source),
             safety_point: self.safety_point,
+            earlier: self.earlier,
         }))
+    }
+    /// Compares it with the data that exists. Its images must be final.
+    pub(crate) fn compare(
+        &self,
+        state: &State,
+        keyring: &Keyring,
+        who: &Principal,
+        facts: &StorageFacts,
+        cause: RevisionCause,
+    ) -> Review {
+        ProposedRevision {
+            document: &self.document,
+            cause,
+            who: Some(who),
+            facts,
+            found: &self.found,
+        }
+        .compare(state, keyring)
     }
     /// Returns whether it comes from a commit that no operator has forced.
     pub(crate) fn is_unattended(&self) -> bool {
         self.commit.as_ref().is_some_and(|commit| !commit.is_forced)
+    }
+    pub(super) const fn is_preview(&self) -> bool {
+        self.preview.is_some()
     }
     /// Fails as the state machine would, for example if another deployment has one of the ports.
     pub(crate) fn rehearse(&self, state: &State, at: Timestamp) -> Result<(), ApiError> {
@@ -109,7 +134,10 @@ pub fn admit_manifest(
     compose: &Source,
 ) -> Result<AdmittedManifest, ApiError> {
     let requested = RequestedManifest::read(state, who, keyring, jaco, compose)?;
-    let mut admitted = requested.admit(state, who, keyring, &StorageFacts::default())?;
+    let facts = StorageFacts::default();
+    let mut admitted = requested.admit(state, who, keyring, &facts)?;
+    let review = admitted.compare(state, keyring, who, &facts, RevisionCause::Apply);
+    admitted.warnings.extend_from_slice(review.findings());
     admitted.set_route_ports(state, &ImagePorts::default(), false)?;
     Ok(admitted)
 }
@@ -189,6 +217,39 @@ impl<'a> RequestedManifest<'a> {
         let keys: BTreeSet<_> = own.map(|record| state.volume_key(record)).collect();
         let mut declared = self.storage.volumes.iter().filter(|(_, bound)| !bound.spec.external);
         declared.any(|(key, _)| !keys.contains(key.as_str()))
+    }
+
+    /// Returns the commands that record the directories again which it mounts, and which
+    /// `delete --volumes` has left on their hosts. Their histories then apply.
+    pub(crate) fn recall_directories(&self, state: &State, facts: &StorageFacts) -> Vec<Command> {
+        let mut commands = Vec::new();
+        for mount in &self.storage.paths {
+            let PathProposal::Host(host, path) = &mount.proposal else { continue };
+            let name = host_path_name(host, path);
+            let Some(node) = state.node_named(host).map(|node| node.id) else { continue };
+            let inventory = facts.inventories.as_ref().and_then(|all| all.get(&node));
+            let Some(lineage) =
+                inventory.and_then(|inventory| inventory.left_directories.get(&name))
+            else {
+                continue;
+            };
+
+            let new = VolumeRecord::new(&name, node, self.deployment(), false);
+            let record = VolumeRecord {
+                key: mount.path.clone(),
+                confirmed: true,
+                lineage: Some(lineage.clone()),
+                ..new
+            };
+            let found = vec![record];
+            commands.push(Command::RecordVolumes(RecordVolumes {
+                node,
+                found,
+                confirmed: BTreeMap::new(),
+                is_inventory: false,
+            }));
+        }
+        commands
     }
 
     /// Lists the sent directories whose files the choice of storage compares, without those that the caller may not read.
@@ -317,6 +378,7 @@ impl<'a> RequestedManifest<'a> {
             translated_with: has_label_routes.then_some(self.traefik_digest),
             commit: facts.commit.clone(),
             safety_point: None,
+            earlier: Vec::new(),
         })
     }
 }

@@ -134,6 +134,7 @@ impl DrillCopy {
             translated_with: None,
             source: None,
             safety_point: None,
+            earlier: Vec::new(),
             preview: Some(self.spec),
         }))
     }

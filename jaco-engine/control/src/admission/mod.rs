@@ -22,6 +22,7 @@ mod paths;
 mod permit;
 mod reach;
 pub(crate) mod repos;
+mod revisions;
 mod rollback_target;
 mod sealing;
 mod setting;
@@ -61,6 +62,7 @@ pub use node::{diagnose, label, make_available, obstacles, visible_obstacles};
 pub use paths::PathsOfNodes;
 pub(crate) use permit::permit_unlimited;
 pub use permit::{permit_change, permit_role};
+pub(crate) use revisions::{open_proposed, require_review};
 pub use rollback_target::revisions_with_images;
 pub use setting::set;
 pub(crate) use tasks::{TaskRequest, TaskSource};
@@ -71,21 +73,25 @@ pub(crate) use volumes::backup_choice::{
     BackupHistory, choose_default_backup, find_current_data, list_last_backed_up,
 };
 pub use volumes::commands::remove_volume;
-pub(crate) use volumes::commands::{adopt_volumes, forget_volume, remove_volume_from};
+pub(crate) use volumes::commands::{
+    adopt_volumes, find_changeable, forget_volume, remove_volume_from,
+};
+pub(crate) use volumes::comparison::{ProposedRevision, Review, RevisionCause};
 pub(crate) use volumes::databases::WriterChange;
-pub use volumes::databases::starts_database;
+pub use volumes::databases::{is_database_writer, starts_database};
+pub use volumes::history::{list_started_writers, observe_data};
 pub(crate) use volumes::owners::may_read_backup;
 pub(crate) use volumes::restore::RestoreSelection;
+pub(crate) use volumes::rollbacks::data_warnings;
 pub(crate) use volumes::transfer_options::check_transfer_options;
 pub(crate) use volumes::transfer_review::review_transfer;
 pub(crate) use volumes::transfers::{
     NodeOption, PlannedTransfer, TransferPlanner, find_copied, permit_volumes, remove_copy,
 };
-pub(crate) use volumes::trash::{list_trash, permit_purge, purge_volume};
-pub(crate) use volumes::writers::data_warnings;
+pub(crate) use volumes::trash::{list_trash, permit_purge, purge_volume, require_lasting_trash};
 pub use volumes::{
     ForeignContainer, FoundVolume, NodeInventory, VolumeCreator, VolumeQuery, pinned_host_paths,
 };
-pub(crate) use volumes::{Inventories, StorageFacts, find_rollback_hazards, list_archive};
+pub(crate) use volumes::{Inventories, StorageFacts, list_archive};
 
 pub use jaco_state::state::covers;

@@ -1,5 +1,7 @@
 //! Builds and applies one stack of a commit, and records the result.
 
+use std::sync::Arc;
+
 use futures::FutureExt as _;
 use jaco_client::{Client, Error, ResolvedManifest};
 use jaco_manifest::builds::share_images;
@@ -16,7 +18,7 @@ use jaco_state::{
 
 use super::{messages::describe_error, pass::SyncPass, stacks::StackManifest};
 use crate::{
-    admission::repos::{CommitApply, create_principal},
+    admission::repos::{CommitApply, CommittedServices, create_principal},
     rpc::{Delegation, is_on_any_node},
 };
 
@@ -29,8 +31,9 @@ impl SyncPass<'_> {
         key: StackKey,
         record: StackRecord,
         stack: StackManifest,
+        services: Arc<CommittedServices>,
     ) -> Result<(), ApiError> {
-        let mut attempt = StackAttempt { pass: self, key, record, stack };
+        let mut attempt = StackAttempt { pass: self, key, record, stack, services };
         let progress = match attempt.run().boxed().await {
             Ok(()) => StackProgress::Applied,
             // A push has overtaken the commit, or the cluster cannot decide now.
@@ -55,6 +58,7 @@ struct StackAttempt<'a, 'b> {
     key: StackKey,
     record: StackRecord,
     stack: StackManifest,
+    services: Arc<CommittedServices>,
 }
 
 impl StackAttempt<'_, '_> {
@@ -138,6 +142,7 @@ impl StackAttempt<'_, '_> {
             takes_over: !repo.applied.contains_key(&self.stack.deployment),
             has_unset_variables: self.stack.has_unset_variables,
             withholds_secrets: !repo.settings.preview_secrets,
+            services: Arc::clone(&self.services),
         };
         let principal = self.create_principal();
         self.pass.node.server.delegate(Delegation { principal, commit: Some(commit) })

@@ -274,6 +274,11 @@ impl<'a> SyncPass<'a> {
             self.record_failure(None).await?;
         }
 
+        let manifests = stacks.values().filter_map(|stack| stack.manifest.as_ref());
+        let services = Arc::new(
+            manifests.map(|stack| (stack.deployment.clone(), stack.list_services())).collect(),
+        );
+
         let attempts = self.history.retries.get(head).map_or(0, |retry| retry.attempts);
         let mut due = Vec::from_iter(&branch.stacks);
         due.retain(|(_, record)| needs_attempt(&record.progress, attempts, self.is_manual));
@@ -282,7 +287,9 @@ impl<'a> SyncPass<'a> {
             let is_valid =
                 !matches!(record.progress, StackProgress::Refused(RefusalKind::Invalid, _));
             if is_valid && let Some(stack) = stacks.remove(path).and_then(|stack| stack.manifest) {
-                self.deploy(branch.key(path), record.clone(), stack).boxed().await?;
+                self.deploy(branch.key(path), record.clone(), stack, Arc::clone(&services))
+                    .boxed()
+                    .await?;
             }
         }
         self.plan_retry(head, attempts + 1);

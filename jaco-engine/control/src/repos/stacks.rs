@@ -1,6 +1,11 @@
 //! Reads the manifests in a commit, as `jaco apply` would read them in a clone.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
 
 use jaco_client::{Error, Manifest, TraefikConfig};
 use jaco_git::{BuildRecipe, CommitFiles, CommitTree, run_blocking};
@@ -48,6 +53,16 @@ pub(super) struct StackManifest {
     pub(super) recipes: BTreeMap<String, BuildRecipe>,
     pub(super) redactor: Redactor,
     pub(super) has_unset_variables: bool,
+}
+
+impl StackManifest {
+    pub(super) fn list_services(&self) -> BTreeSet<String> {
+        self.document["services"]
+            .as_object()
+            .into_iter()
+            .flat_map(|services| services.keys().cloned())
+            .collect()
+    }
 }
 
 /// Reads the stacks of one commit.

@@ -75,6 +75,26 @@ impl Membership {
         request_id: &str,
         command: Command,
     ) -> Result<Outcome, ApiError> {
+        self.submit_reviewed(Some((who, request_id)), command, None).await
+    }
+
+    /// Proposes a command for a caller with its request id, or else for the cluster. A command that
+    /// creates a revision needs its review.
+    pub(super) async fn submit_reviewed(
+        &self,
+        caller: Option<(&Principal, &str)>,
+        command: Command,
+        review: Option<&admission::Review>,
+    ) -> Result<Outcome, ApiError> {
+        admission::require_review(&command, review)?;
+        let Some((who, request_id)) = caller else {
+            return self
+                .submitter
+                .submit(Actor::system(Some(self.name.clone())), None, command)
+                .boxed()
+                .await;
+        };
+
         let request_id = scope_request_id(who, request_id)?;
         let state = self.state.newest();
         // A repeated request gets its first outcome, and changes nothing.
@@ -105,7 +125,7 @@ impl Membership {
 
     /// Proposes a command on behalf of the cluster.
     pub(crate) async fn submit_as_system(&self, command: Command) -> Result<Outcome, ApiError> {
-        self.submitter.submit(Actor::system(Some(self.name.clone())), None, command).boxed().await
+        self.submit_reviewed(None, command, None).await
     }
 
     /// Returns the outcome of a request that a caller repeats.

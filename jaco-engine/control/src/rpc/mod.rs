@@ -34,6 +34,7 @@ pub use api::{Api, ClusterInit, CreatedCluster, Joined, Membership};
 pub use backups::prepare as prepare_backup;
 pub use cluster::rekey::ClusterKeys;
 #[doc(hidden)]
+pub(crate) use deployments::{apply::AllowedHazards, revisions::ReviewedCommand};
 pub use edge::OwnEdge;
 pub use exec::containers::{
     Archive, CommandInput, CommandOutput, Containers, Duplex, IncomingArchive, Measurement,

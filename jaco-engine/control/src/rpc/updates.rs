@@ -19,7 +19,7 @@ use tonic::{Request, Response, Status};
 
 use super::{
     Api,
-    deployments::{self, apply::AllowedHazards},
+    deployments::{self, apply::AllowedHazards, revisions::ReviewedCommand},
     transport::gate::caller,
     volumes::transfers::TransferService,
 };
@@ -131,10 +131,16 @@ async fn start(
 
     let state = ImageCheck::new(api, &membership)?.run(name).await?;
     let mut response = describe_selection(&state, name, &selection);
-    if let Some((command, warnings)) = admit_update(&state, &membership.keyring, name, &selection)?
+    if let Some((command, mut warnings)) =
+        admit_update(&state, &membership.keyring, name, &selection)?
     {
+        let reviewed =
+            ReviewedCommand::collect(api, &state, Some(who), command, request.force).await?;
+        warnings.extend_from_slice(reviewed.findings());
         allowed.check_action("update it", &warnings)?;
-        let outcome = membership.submit(who, &request.request_id, command).await?;
+        let outcome = reviewed
+            .submit(&membership, Some((who, &request.request_id)), (&allowed, "update it"))
+            .await?;
         let (revision, _) = deployments::revision(&outcome)?;
         tracing::info!(deployment = %name, revision, "started an update");
         response.revision = Some(revision);
@@ -160,21 +166,20 @@ fn describe_selection(
     response
 }
 
-/// Plans a rollback with data, with the hazards and the warnings of restoring its revision.
-pub(super) async fn plan_rollback(
+/// Plans a rollback with data, with the warnings of restoring its revision.
+pub(super) fn plan_rollback(
     api: &Api,
     who: &Principal,
     name: &DeploymentName,
     revision: Option<u64>,
 ) -> Result<DataRollbackPlan, ApiError> {
-    let (membership, state) = api.state()?;
+    let (_, state) = api.state()?;
     let seed = uuid::Uuid::new_v4().to_string();
     let planner = TransferPlanner { state: &state, who, seed: &seed, from: None, to: None };
     let mut plan = plan_data_rollback(&planner, name, revision)?;
 
     let plain = RollbackDeployment { deployment: name.clone(), to: Some(plan.point.revision) };
     let plain = Command::RollbackDeployment(plain);
-    plan.warnings.extend(deployments::find_hazards(api, &membership, &state, &plain).await);
     plan.warnings.extend(admission::warn_about_restored_routes(&state, &plain));
     plan.warnings.extend(admission::warn_about_outdated_routes(&state, &plain));
     Ok(plan)
@@ -202,14 +207,20 @@ async fn roll_back(
         });
     }
 
-    let mut plan = plan_rollback(api, who, name, request.to).await?;
+    let mut plan = plan_rollback(api, who, name, request.to)?;
     membership.rehearse(who, plan.to_command(name), api.clock.now())?;
     for transfer in &mut plan.transfers {
         *transfer = TransferService(Arc::clone(api)).check_nodes(vec![transfer.clone()]).await?;
     }
 
-    allowed.check_action("roll it back", &plan.warnings)?;
-    let revision = match membership.submit(who, &request.request_id, plan.to_command(name)).await? {
+    let state = membership.state.newest();
+    let reviewed =
+        ReviewedCommand::collect(api, &state, Some(who), plan.to_command(name), false).await?;
+    plan.warnings.extend_from_slice(reviewed.findings());
+    let revision = match reviewed
+        .submit(&membership, Some((who, &request.request_id)), (&allowed, "roll it back"))
+        .await?
+    {
         Outcome::RolledBack { number, .. } => number,
         other => return Err(deployments::unexpected(&other)),
     };

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::{FutureExt as _, future::BoxFuture};
 use jaco_model::{
     error::{ApiError, ErrorCode},
-    model::{DeploymentName, ImageUpdateState, Timestamp, units},
+    model::{DeploymentName, Hazard, ImageUpdateState, Timestamp, units},
 };
 use jaco_state::{
     command::ImageChange,
@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep};
 use super::ImageCheck;
 use crate::{
     admission::updates::build_update,
+    rpc::{AllowedHazards, ReviewedCommand},
     rpc::{Api, Membership},
 };
 
@@ -112,7 +113,15 @@ impl UpdateLoop<'_> {
         let builds = UpdateSelection::from_schedule(now()).choose_builds(&state, name);
         if !builds.is_empty() {
             let command = build_update(&state, &self.membership.keyring, name, &builds)?;
-            self.membership.submit_as_system(command).await?;
+            let reviewed = ReviewedCommand::collect(self.api, &state, None, command, false).await?;
+            if let Some(hazard) =
+                reviewed.findings().iter().find(|found| Hazard::from_warning(found).is_some())
+            {
+                return self.close_window(name, window, Some(hazard.message.clone())).await;
+            }
+            reviewed
+                .submit(self.membership, None, (&AllowedHazards::default(), "update it"))
+                .await?;
             let services = units::join(builds.keys());
             tracing::info!(deployment = %name, services, "started a scheduled update");
         }

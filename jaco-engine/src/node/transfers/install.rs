@@ -24,7 +24,7 @@ use super::{
     NodeTransfers,
     description::Arrival,
     error::TransferError,
-    marks::write_mark,
+    mark_file::Mark,
     step::InstallPlan,
     store::{locate_data_in_copy, proves_absence},
 };
@@ -181,7 +181,8 @@ impl NodeTransfers {
         let found = self.find_volume(&transferred_volume_name(&volume.name)).await?;
         let Some(file) = found.and_then(|found| found.lineage_file) else { return Ok(()) };
 
-        write_mark(&file, lineage)
+        Mark { lineage: lineage.clone(), history: None }
+            .write(&file)
             .map_err(|error| TransferError::from_copy(&self.api.node, error.into()))
     }
 

@@ -1,98 +1,87 @@
-//! Compares the volumes on this node's disks with their rows, and marks their lineages.
-//!
-//! A mark is a file beside the volume's data: the id of the lineage in the first line, which the
-//! runtime compares before it starts a container, and the whole lineage as JSON in the second.
+//! Compares the volumes on this node's disks with their rows, and keeps their marks and histories.
 
-use std::{fs, io, path::Path};
-
-use jaco_model::model::{Lineage, VolumeRef, is_in_memory};
-use jaco_runtime::container::{Capability, EngineVolume};
-use jaco_state::{
-    command::{Command, ExamineVolumes, VolumeFinding},
-    state::{State, StorageCondition, VolumeRecord},
+use std::{
+    io,
+    path::{Path, PathBuf},
 };
 
-use super::{NodeTransfers, error::TransferError};
+use jaco_control::admission::{list_started_writers, observe_data};
+use jaco_model::model::{VolumeRef, is_in_memory};
+use jaco_runtime::container::{Capability, EngineVolume, identify_directory};
+use jaco_state::{
+    command::{Command, ExamineVolumes, VolumeFinding},
+    state::{DataHistory, RestoreCheck, Rules, State, StorageCondition, VolumeRecord},
+};
 
-/// What is at the place of a recorded volume.
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum Storage {
-    Absent,
-    /// A tmpfs.
-    Memory,
-    /// Something else that is not a directory, such as a file of the host.
-    Uncopyable,
-    /// A directory of the host, to which a volume is bound.
-    Bound,
-    /// A directory beside which nothing can be stored.
-    Unmarkable,
-    Unmarked,
-    Marked(Lineage),
+use super::{
+    NodeTransfers,
+    error::TransferError,
+    examination::{Circumstances, FoundDirectory, Storage, Verdict, contradicts, judge},
+    mark_file::{Mark, locate_directory_mark},
+};
+use crate::node::containers::volumes::inventory::has_files;
+
+/// What the engine says about the place of a row.
+#[derive(Clone, Copy)]
+struct Place<'a> {
+    volume: Option<&'a EngineVolume>,
+    /// The directory of the store of copies.
+    store: Option<&'a Path>,
+    /// True if it is a path of the host that does not exist.
+    is_absent: bool,
 }
 
-/// What a node does about a volume.
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum Verdict {
-    /// The storage has the row's data, and gets its mark.
-    Mark,
-    /// The row gets the lineage on disk.
-    Adopt(Lineage),
-    Report(StorageCondition),
-}
-
-/// Compares a row with its storage. Pure.
-fn judge(record: &VolumeRecord, storage: Storage, is_restored: bool) -> Verdict {
-    let recorded = record.data_lineage();
-    match storage {
-        Storage::Absent => Verdict::Report(StorageCondition::Missing),
-        Storage::Uncopyable => Verdict::Report(StorageCondition::Uncopyable),
-        Storage::Memory => Verdict::Report(StorageCondition::Memory),
-        Storage::Bound => Verdict::Report(StorageCondition::Bound),
-        Storage::Unmarkable => Verdict::Report(StorageCondition::Present),
-        // A volume that vanished before it was marked is not back just because its name is.
-        Storage::Unmarked if record.is_marked || !record.has_data() => {
-            Verdict::Report(StorageCondition::Missing)
+fn inspect_directory(path: &str, is_bound: bool) -> io::Result<Storage> {
+    let identity = match identify_directory(path) {
+        Ok(identity) => identity,
+        Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
+            return Ok(Storage::Uncopyable);
         }
-        Storage::Unmarked => Verdict::Mark,
-        // The data may have been replaced since the backup from which the state was restored.
-        Storage::Marked(mark) if mark.id == recorded.id || !record.is_marked || is_restored => {
-            Verdict::Adopt(mark)
-        }
-        Storage::Marked(_) => Verdict::Report(StorageCondition::Missing),
-    }
-}
-
-pub(super) fn write_mark(file: &Path, lineage: &Lineage) -> io::Result<()> {
-    let mark = format!("{}\n{}\n", lineage.id, serde_json::json!(lineage));
-    jaco_durable::write_file(file, 0o600, mark.as_bytes())
-}
-
-fn read_mark(file: &Path) -> io::Result<Storage> {
-    let mark = match fs::read_to_string(file) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Storage::Unmarked),
-        read => read?,
+        // The engine sees a path that this process does not.
+        Err(_) => return Ok(Storage::Unreachable),
     };
-    let lineage = serde_json::from_str(mark.lines().nth(1).unwrap_or_default())?;
-    Ok(Storage::Marked(lineage))
+
+    let has_files = has_files(path)?;
+    Ok(Storage::Directory(FoundDirectory { identity, is_bound, has_files }))
 }
 
-fn inspect(location: &str, volume: Option<&EngineVolume>) -> io::Result<Storage> {
+fn inspect(
+    location: &str,
+    volume: Option<&EngineVolume>,
+    mark: Option<&Mark>,
+) -> io::Result<Storage> {
     if location.starts_with('/') {
-        // The runtime may see paths that this process does not, so absence proves nothing.
-        let is_file = fs::metadata(location).is_ok_and(|status| !status.is_dir());
-        return Ok(if is_file { Storage::Uncopyable } else { Storage::Unmarkable });
+        return inspect_directory(location, false);
+    }
+    let Some(volume) = volume else { return Ok(Storage::Absent) };
+    if volume.lineage_file.is_some() {
+        return Ok(mark.map_or(Storage::Unmarked, |mark| Storage::Marked(mark.lineage.clone())));
+    }
+    if let Some(directory) = volume.find_bound_directory() {
+        return inspect_directory(&directory.to_string_lossy(), true);
     }
 
-    let Some(volume) = volume else { return Ok(Storage::Absent) };
     let is_local = matches!(volume.driver.as_str(), "" | "local");
     let has_device = ["device", "type"].iter().any(|option| volume.options.contains_key(*option));
-    match &volume.lineage_file {
-        Some(file) => read_mark(file),
-        None if volume.find_bound_directory().is_some() => Ok(Storage::Bound),
-        None if is_local && is_in_memory(&volume.options) => Ok(Storage::Memory),
-        None if has_device || !is_local => Ok(Storage::Uncopyable),
-        None => Ok(Storage::Unmarkable),
-    }
+    Ok(if is_local && is_in_memory(&volume.options) {
+        Storage::Memory
+    } else if has_device || !is_local {
+        Storage::Uncopyable
+    } else if volume.is_out_of_reach {
+        Storage::Unreachable
+    } else {
+        Storage::Unmarkable
+    })
+}
+
+fn locate_mark(
+    record: &VolumeRecord,
+    volume: Option<&EngineVolume>,
+    store: Option<&Path>,
+) -> Option<PathBuf> {
+    let store = store.filter(|_| record.directory.is_some());
+    let in_store = || Some(locate_directory_mark(store?, &record.volume.name));
+    volume.and_then(|volume| volume.lineage_file.clone()).or_else(in_store)
 }
 
 impl NodeTransfers {
@@ -123,24 +112,40 @@ impl NodeTransfers {
             return Ok(());
         }
 
+        let has_directory = records.iter().any(|record| record.directory.is_some());
+        let store = if has_directory { self.open_store().await.ok() } else { None };
         let volumes = self.runtime.volumes().await?;
         let mut findings = Vec::new();
+        let mut result = Ok(());
         for record in records {
             let location = record.location();
             let volume = volumes.iter().find(|volume| volume.name == location);
-            let finding = self.examine_one(&state, record, volume).map_err(|error| {
-                let id = state.volume_id(record);
-                TransferError::fail(format!("{}: cannot examine {id}: {error}", self.api.node))
-            });
-            findings.extend(finding?);
+            let is_absent = location.starts_with('/')
+                && !Path::new(&location).exists()
+                && !self.runtime.has_host_path(&location).await?;
+            let place = Place { volume, store: store.as_deref(), is_absent };
+            match self.examine_one(&state, record, place) {
+                Ok(finding) => findings.extend(finding),
+                // The services of the other volumes may be waiting for their findings.
+                Err(error) => {
+                    let id = state.volume_id(record);
+                    result = Err(TransferError::fail(format!(
+                        "{}: cannot examine {id}: {error}",
+                        self.api.node
+                    )));
+                }
+            }
         }
         drop(turn);
 
-        if findings.is_empty() {
-            return Ok(());
+        if !findings.is_empty() {
+            self.submit(Command::ExamineVolumes(ExamineVolumes {
+                node: self.membership.id,
+                findings,
+            }))
+            .await?;
         }
-        self.submit(Command::ExamineVolumes(ExamineVolumes { node: self.membership.id, findings }))
-            .await
+        result
     }
 
     /// Returns what the state must learn about a volume, if anything.
@@ -148,37 +153,48 @@ impl NodeTransfers {
         &self,
         state: &State,
         record: &VolumeRecord,
-        volume: Option<&EngineVolume>,
+        Place { volume, store, is_absent }: Place<'_>,
     ) -> io::Result<Option<VolumeFinding>> {
         let recorded = record.data_lineage();
-        let storage = inspect(&record.location(), volume)?;
-        let is_restored = state.incarnation() > 0;
+        let file = locate_mark(record, volume, store);
+        let mut mark = file.as_deref().map(Mark::read).transpose()?.flatten();
+        let storage = if is_absent {
+            Storage::Absent
+        } else {
+            inspect(&record.location(), volume, mark.as_ref())?
+        };
 
-        let mut finding = VolumeFinding {
-            name: record.volume.name.clone(),
-            expected: recorded.id.clone(),
-            mark: None,
-            condition: StorageCondition::Present,
-        };
-        let verdict = match storage {
-            // The agent has created the cache again, or is about to.
-            Storage::Unmarked if state.is_disposable(&state.volume_ref(record)) => Verdict::Mark,
-            Storage::Absent if state.is_disposable(&state.volume_ref(record)) => return Ok(None),
-            _ => judge(record, storage, is_restored),
-        };
-        match verdict {
+        let mut finding = VolumeFinding::new(record);
+        match judge(record, storage, Circumstances::new(state, record)) {
             Verdict::Mark => {
-                if let Some(file) = volume.and_then(|volume| volume.lineage_file.as_ref()) {
-                    write_mark(file, &recorded)?;
+                if let Some(file) = &file {
+                    mark.insert(Mark { lineage: recorded.clone(), history: None }).write(file)?;
                     finding.mark = Some(recorded.clone());
                 }
             }
-            Verdict::Adopt(mark) => finding.mark = Some(mark),
+            Verdict::Adopt(lineage) => finding.mark = Some(lineage),
+            Verdict::Recognise(found) => {
+                if found.is_bound {
+                    finding.condition = StorageCondition::Bound;
+                }
+                // Until a service has written there, it is no data, and people may replace it.
+                let is_data =
+                    record.directory.is_some() || !list_started_writers(state, record).is_empty();
+                finding.directory =
+                    (is_data && state.follows(Rules::V0_1_4)).then_some(found.identity);
+            }
             Verdict::Report(condition) => finding.condition = condition,
         }
 
-        let has_new_mark = |mark: &Lineage| !record.is_marked || mark.id != recorded.id;
-        if finding.condition == record.condition && !finding.mark.as_ref().is_some_and(has_new_mark)
+        let revised = finding.revise(record);
+        if revised.has_data() && !record.spare && state.follows(Rules::V0_1_4) {
+            let on_disk = mark.and_then(|mark| mark.history);
+            self.follow_history(state, record, &mut finding, on_disk, file.as_deref());
+        }
+
+        if finding.revise(record) == *record
+            && finding.history.is_none()
+            && state.find_heir(record).is_none()
         {
             return Ok(None);
         }
@@ -186,6 +202,53 @@ impl NodeTransfers {
             tracing::warn!(volume = %state.volume_id(record), "the data of a volume is missing");
         }
         Ok(Some(finding))
+    }
+
+    /// Gives the state what the disk or the replicas know about some data, and the disk what the
+    /// state knows.
+    fn follow_history(
+        &self,
+        state: &State,
+        record: &VolumeRecord,
+        finding: &mut VolumeFinding,
+        on_disk: Option<DataHistory>,
+        file: Option<&Path>,
+    ) {
+        let keyring = &self.membership.keyring;
+        let revised = finding.revise(record);
+        let lineage = revised.data_lineage();
+        let known = state.data_history(&lineage);
+        let position = known.map_or(0, |known| known.position);
+        let on_disk = on_disk.filter(|found| found.lineage == lineage.id);
+
+        let is_due = record.check == RestoreCheck::Due;
+        let is_unrelated = !lineage.is_related_to(&record.data_lineage());
+        let is_cache = state.is_disposable(&state.volume_ref(record));
+        finding.is_ahead = is_due && is_unrelated && !is_cache;
+        if let Some(found) = on_disk
+            .as_ref()
+            .filter(|found| known.is_none() || (is_due && found.position > position))
+        {
+            finding.is_ahead |= is_due && contradicts(state, keyring, record, found);
+            finding.is_recovered = true;
+            finding.history =
+                Some(Box::new(DataHistory { position, ..found.continue_in(state, &revised) }));
+            return;
+        }
+
+        // The finding of a changed row causes another examination.
+        if record.check != RestoreCheck::Passed || lineage.id != finding.expected {
+            return;
+        }
+        let observed = observe_data(state, keyring, &revised, self.api.clock.now());
+        finding.history = observed.filter(|observed| Some(observed) != known).map(Box::new);
+
+        // A full disk must not keep the volume from being copied.
+        if let Some(file) = file.filter(|_| on_disk.as_ref() != known)
+            && let Err(error) = (Mark { lineage, history: known.cloned() }).write(file)
+        {
+            tracing::warn!(volume = %state.volume_id(record), %error, "cannot update the mark of a volume");
+        }
     }
 
     /// Examines these volumes of this node.
@@ -206,36 +269,5 @@ impl NodeTransfers {
             }
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use jaco_model::model::NodeId;
-
-    use super::{StorageCondition::*, *};
-
-    #[test]
-    fn storage_without_the_recorded_lineage_is_missing() {
-        let own = Lineage::inherited(&"data".into());
-        let other = Lineage::inherited(&"other".into());
-        let cases = [
-            // Is the row marked, is the state restored, what is on disk?
-            (false, false, Storage::Unmarked, Verdict::Mark),
-            (true, false, Storage::Unmarked, Verdict::Report(Missing)),
-            (true, true, Storage::Unmarked, Verdict::Report(Missing)),
-            (true, false, Storage::Absent, Verdict::Report(Missing)),
-            (true, false, Storage::Marked(own.clone()), Verdict::Adopt(own)),
-            (true, false, Storage::Marked(other.clone()), Verdict::Report(Missing)),
-            (false, false, Storage::Marked(other.clone()), Verdict::Adopt(other.clone())),
-            (true, true, Storage::Marked(other.clone()), Verdict::Adopt(other)),
-            (false, false, Storage::Unmarkable, Verdict::Report(Present)),
-        ];
-
-        for (is_marked, is_restored, storage, expected) in cases {
-            let new = VolumeRecord::new(&"data".into(), NodeId(1), &"shop".parse().unwrap(), false);
-            let record = VolumeRecord { confirmed: true, is_marked, ..new };
-            assert_eq!(judge(&record, storage.clone(), is_restored), expected, "{storage:?}");
-        }
     }
 }

@@ -79,10 +79,12 @@ impl NodeTransfers {
         transfer: &Transfer,
         name: &str,
     ) -> Result<Option<PathBuf>, TransferError> {
-        if let Some(volume) = self.find_volume(name).await? {
+        let volume = self.find_volume(name).await?;
+        if let Some(volume) = volume.filter(|volume| !volume.is_out_of_reach) {
             return Ok(Some(volume.path.unwrap_or_default()));
         }
 
+        // A volume whose disk is away stays in the engine, so that it is found when the disk returns.
         let store = self.open_store().await?;
         let is_retired = self.is_set_aside(&store, &transfer.previous_data(), name)?;
         Ok(is_retired.then(PathBuf::new))
@@ -105,6 +107,8 @@ impl NodeTransfers {
     /// Takes the mark off a volume whose data is gone. A container may keep the volume in the
     /// engine, and a restored cluster must not start on it.
     async fn remove_mark(&self, name: &str) -> Result<(), TransferError> {
+        // An examination must not write it again.
+        let _turn = self.marking.lock().await;
         if let Some(file) = self.find_volume(name).await?.and_then(|volume| volume.lineage_file) {
             jaco_durable::remove_file(&file)
                 .map_err(|error| TransferError::from_copy(&self.api.node, error.into()))?;

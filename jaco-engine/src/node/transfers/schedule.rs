@@ -1,14 +1,21 @@
 //! Starts the standing copies and backups that are due, and deletes the copies that are no longer
 //! wanted.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
-use jaco_model::model::{CopyId, Node, StorageName, Timestamp, VolumeCopy};
+use jaco_control::admission::list_started_writers;
+use jaco_model::model::{
+    CopyId, DeploymentName, Node, ServiceName, StorageName, Timestamp, VolumeCopy,
+};
 use jaco_state::{
-    assignment::trash_to_fill,
+    assignment::{depend::has_started, trash_to_fill},
     command::{Command, RemoveCopy, StartTransfer},
     scheduler::transfers::plan_upkeep,
-    state::{State, Tombstone, VolumeRecord, misses_volume},
+    state::{RestoreCheck, State, Tombstone, VolumeRecord, misses_volume},
 };
 use jaco_volumes::CopyError;
 use tokio::time::{Instant, sleep, timeout};
@@ -62,15 +69,63 @@ struct ExaminationTrigger {
     is_marked: bool,
     /// True if a replica that mounts it misses some volume. The agent looks before each start.
     is_suspect: bool,
+    has_directory: bool,
+    check: RestoreCheck,
+    owner: DeploymentName,
+    /// The position of its history, which its mark repeats.
+    position: Option<u64>,
+    progress: Arc<DeploymentProgress>,
+    /// The replicas that write to it, with their revisions and generations.
+    writers: Vec<(u64, u64)>,
+    /// The last change of the node's condition, which includes that of its disk.
+    condition_since: Option<Timestamp>,
+}
+
+/// The facts about a deployment that the histories of its volumes record.
+#[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
+struct DeploymentProgress {
+    revision: Option<u64>,
+    started: BTreeSet<(ServiceName, u64)>,
+    rejected: usize,
+    last_point: Option<Timestamp>,
+}
+
+impl DeploymentProgress {
+    fn from_state(state: &State, name: &DeploymentName) -> Self {
+        let started = state.replicas_of(name).filter(|replica| has_started(replica));
+        let updates = state.updates(name);
+        Self {
+            revision: state.deployment(name).map(|row| row.revision),
+            started: started
+                .map(|replica| (replica.id.service.clone(), replica.revision))
+                .collect(),
+            rejected: updates.rejected.len(),
+            last_point: updates.points.last().map(|point| point.taken_at),
+        }
+    }
 }
 
 impl ExaminationTrigger {
-    fn from_state(state: &State, record: &VolumeRecord) -> Self {
+    fn from_state(state: &State, record: &VolumeRecord, progress: Arc<DeploymentProgress>) -> Self {
         let name = record.volume.name.clone();
         let is_suspect = state
             .replicas_on(record.volume.node)
             .any(|replica| misses_volume(replica) && state.mounts_volume(replica, &name));
-        Self { name, lineage: record.data_lineage().id, is_marked: record.is_marked, is_suspect }
+        let data = record.data_lineage();
+        let writers = list_started_writers(state, record).into_iter();
+        Self {
+            name,
+            is_marked: record.is_marked,
+            is_suspect,
+            has_directory: record.directory.is_some(),
+            check: record.check,
+            owner: record.volume.deployment.clone(),
+            position: state.data_history(&data).map(|history| history.position),
+            progress,
+            writers: writers.map(|replica| (replica.revision, replica.generation)).collect(),
+            condition_since: state.node(record.volume.node).map(|node| node.condition_since),
+            lineage: data.id,
+        }
     }
 }
 
@@ -141,12 +196,20 @@ impl NodeTransfers {
 
     /// Examines the volumes whose rows are new to this process. Returns false if that has failed.
     async fn examine_changed(&self, state: &State, examined: &mut ExaminedVolumes) -> bool {
-        let describe = |record: &VolumeRecord| ExaminationTrigger::from_state(state, record);
-        let current: ExaminedVolumes =
-            self.list_examinable(state).into_iter().map(describe).collect();
+        let mut deployments = BTreeMap::new();
+        let mut current = ExaminedVolumes::new();
+        for record in self.list_examinable(state) {
+            let owner = &record.volume.deployment;
+            let progress = deployments
+                .entry(owner)
+                .or_insert_with(|| Arc::new(DeploymentProgress::from_state(state, owner)));
+            current.insert(ExaminationTrigger::from_state(state, record, Arc::clone(progress)));
+        }
 
-        if !current.is_subset(examined)
-            && let Err(error) = self.examine(|record| !examined.contains(&describe(record))).await
+        let changed =
+            BTreeSet::from_iter(current.difference(examined).map(|trigger| &trigger.name));
+        if !changed.is_empty()
+            && let Err(error) = self.examine(|record| changed.contains(&record.volume.name)).await
         {
             tracing::debug!(%error, "cannot examine the volumes");
             return false;

@@ -17,6 +17,7 @@ use jaco_state::state::CopyOrigin;
 use jaco_volumes::{Mirror, Roots};
 
 use super::{NodeTransfers, error::TransferError, files::FileWorker};
+use crate::node::containers::volumes::inventory::is_other_data;
 
 pub(super) const CACHE_SUFFIX: &str = ".cache";
 
@@ -80,10 +81,7 @@ impl NodeTransfers {
             let location = self.find_location(volume);
             // A disk that is no longer mounted must not empty the copy.
             let record = state.volume_record(&volume.name, self.membership.id);
-            if let Some((record, found)) =
-                record.filter(|record| record.is_marked).zip(find(&location))
-                && found.lacks_lineage(&record.data_lineage().id).unwrap_or(true)
-            {
+            if record.is_some_and(|record| is_other_data(record, find(&location))) {
                 return Err(TransferError::fail(format!(
                     "{} is missing on {}",
                     volume.id, self.api.node

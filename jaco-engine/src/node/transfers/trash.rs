@@ -1,8 +1,8 @@
-//! Moves deleted volumes into this node's trash, and empties that when the disk is filling up.
+//! Moves deleted volumes into this node's trash, and empties that when the disk is full.
 //! Each step may be repeated after a crash.
 
 use jaco_model::model::{CopyId, CopyRole, DeletionCause};
-use jaco_runtime::container::{Capability, EngineVolume, label};
+use jaco_runtime::container::{Capability, DiskSpace, EngineVolume, label};
 use jaco_state::{
     command::{Command, RecordTrash, RemoveCopy},
     scheduler::transfers::find_oldest_trash,
@@ -45,6 +45,7 @@ impl NodeTransfers {
     ) -> Result<bool, TransferError> {
         let name = record.location();
         let volume = self.find_volume(&name).await?.filter(|volume| self.owns(record, volume));
+        let is_out_of_reach = volume.as_ref().is_some_and(|volume| volume.is_out_of_reach);
         let directory = volume.and_then(|volume| volume.path);
 
         // The store is not created for this question: the engine's files may be out of reach.
@@ -52,6 +53,9 @@ impl NodeTransfers {
             Some(store) => self.is_set_aside(&store, id, &name)?,
             None => false,
         };
+        if is_out_of_reach && !is_moved {
+            return Err(TransferError::fail(format!("cannot reach the files of {name}")));
+        }
         if directory.is_none() && !is_moved {
             return Ok(false);
         }
@@ -74,12 +78,11 @@ impl NodeTransfers {
     /// Deletes the oldest trash if the disk is running out of space.
     pub(super) async fn make_room(&self, state: &State) -> Result<(), TransferError> {
         let node = &self.api.node;
-        let Some(oldest) = find_oldest_trash(state, node) else { return Ok(()) };
+        let Some(oldest) = find_oldest_trash(state, node, self.api.clock.now()) else {
+            return Ok(());
+        };
 
-        let Some(store) = self.find_store().await? else { return Ok(()) };
-        let is_short = jaco_volumes::is_short_of_space(&store)
-            .map_err(|error| TransferError::from_copy(node, error.into()))?;
-        if !is_short {
+        if !self.runtime.volume_disk().await?.is_some_and(DiskSpace::is_exhausted) {
             return Ok(());
         }
 

@@ -151,6 +151,9 @@ pub fn waiting_on(state: &State, replica: &Replica) -> Vec<String> {
     if let Some(volume) = state.find_awaited_volume(replica) {
         return vec![volumes::describe_awaited(state, volume)];
     }
+    if let Some(awaited) = state.find_restore_hold(replica) {
+        return vec![awaited];
+    }
     let own = state.stored_revision(&replica.id.deployment, replica.revision);
     let in_force = state.active_revision(&replica.id.deployment);
     let has = |revision: &Arc<_>| has_service(revision, &replica.id);

@@ -11,7 +11,10 @@ use jaco_model::{
 };
 
 use super::{
-    cron, delete::can_remove_left_volumes, rejection::Rejection, volumes::records::name_volumes,
+    cron,
+    delete::can_remove_left_volumes,
+    rejection::Rejection,
+    volumes::{findings::accept_newer_data, owners::settle_owners, records::name_volumes},
 };
 use crate::state::{
     RevisionContent, Rules, State, StoredRevision, StoredService, Transaction, was_rolled_back,
@@ -184,7 +187,14 @@ pub(super) fn put_revision(
     let name = deployment.name.clone();
     tx.put_deployment(Deployment { revision: number, last_revision: number, ..deployment });
     name_volumes(tx, &name);
+    settle_owners(tx, &name);
+    if let RevisionOrigin::Rollback(restored) | RevisionOrigin::AutoRollback(restored) = origin {
+        tx.take_back_weakening(&name, restored);
+    }
     super::updates::follow_revision(tx, &name, origin);
+    if matches!(origin, RevisionOrigin::Apply | RevisionOrigin::Rollback(_)) {
+        accept_newer_data(tx, &name);
+    }
     number
 }
 

@@ -14,7 +14,7 @@ use jaco_model::{
 
 use super::{
     Command, Outcome, STORAGE_CHANGED, content, file, generation, rejection::Rejection, rollout,
-    updates::data_rollback,
+    updates::data_rollback, volumes::findings::accept_newer_data,
 };
 use crate::state::{
     RevisionContent, Rules, StoredRevision, StoredService, Transaction, payload,
@@ -56,6 +56,7 @@ impl ApplyDeployment {
         {
             // A rollback may have brought this content back without its rules.
             tx.set_protection(&self.deployment);
+            accept_newer_data(tx, &self.deployment);
             return Ok(self.renew(tx, deployment));
         }
         tx.offer_documents(&self.documents);

@@ -87,6 +87,8 @@ pub use updates::{
 pub use volumes::NoteVolumes;
 pub use volumes::backup_changes::RecordBackupChange;
 pub use volumes::bind_to_volumes;
+pub use volumes::earlier_versions::EarlierVersion;
+pub(crate) use volumes::findings::require_checks;
 pub use volumes::findings::{ExamineVolumes, ReportStore, VolumeFinding};
 pub use volumes::former_backups::RecordFormerBackups;
 pub use volumes::records::STORAGE_CHANGED;

@@ -12,7 +12,7 @@ use jaco_model::model::{
 use crate::{
     command::{
         Command, Envelope, UpdateNode, add_member, interrupt_safety_points, keep_volumes,
-        stop_tasks,
+        require_checks, stop_tasks,
     },
     state::{Cluster, State, Transaction, first_position, payload},
 };
@@ -65,6 +65,7 @@ pub fn begin_incarnation(
         interrupt_safety_points(&mut tx, &deployment.name);
     }
     keep_volumes(&mut tx);
+    require_checks(&mut tx);
     // Transfers may have gone on since the backup.
     for transfer in backup.transfers() {
         tx.remove_transfer(&transfer.id);

@@ -62,9 +62,23 @@ pub fn find_next_backup<'a>(
         .filter(|r| r.volume.node == own.id && r.confirmed && !r.volume.removing);
     let scheduled = records.filter_map(|record| {
         let at = find_next_time(state, record, own, now)?;
-        state.dependants_of_volume(record).next().map(|_| (at, &**record))
+        let is_used =
+            state.dependants_of_volume(record).next().is_some() || is_of_tasks(state, record);
+        is_used.then_some((at, &**record))
     });
     scheduled.min_by_key(|(at, _)| *at)
+}
+
+/// Returns whether a volume belongs to a service that only runs as a task, so that no revision mounts it.
+fn is_of_tasks(state: &State, record: &VolumeRecord) -> bool {
+    let (name, owner) = (&record.volume.name, &record.volume.deployment);
+    let mut services =
+        state.stored_revisions(owner).flat_map(|revision| revision.services.values());
+    state.inactive_services(owner).is_some()
+        && record.has_data()
+        && !record.spare
+        && !state.is_anonymous(&state.volume_ref(record))
+        && !services.any(|service| service.schedule.volumes.contains(name))
 }
 
 fn find_next_time(

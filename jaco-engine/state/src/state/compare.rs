@@ -42,6 +42,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         volume_backups,
         tombstones,
         protections,
+        data_histories,
         monitoring,
         edge,
         repos,
@@ -106,6 +107,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         && is_same(volume_backups, &other.volume_backups)
         && is_same(tombstones, &other.tombstones)
         && is_same(protections, &other.protections)
+        && is_same(data_histories, &other.data_histories)
         && is_same(data_losses, &other.data_losses)
         && is_same(inventoried_nodes, &other.inventoried_nodes)
         && is_same(subnets, &other.subnets)

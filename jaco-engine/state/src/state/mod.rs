@@ -91,16 +91,18 @@ pub use updates::{
 pub use view::TokenMatch;
 pub use volumes::copies::Tombstone;
 pub(crate) use volumes::exposure::{BackupPlace, find_coverage};
+pub use volumes::history::{DataHistory, DataWriter, SavedVersion, ServiceImages};
 pub use volumes::instant::InstantGroup;
 pub use volumes::of_replicas::ReplicaVolume;
 pub(crate) use volumes::protection::VolumeProtection;
+pub use volumes::protection::{find_retention_rule, keeps_fewer};
 pub use volumes::transfer::{
     BackupOperation, CloneDestination, CopyOrigin, FailoverOperation, RestoreOperation, Transfer,
     TransferOperation,
 };
 pub use volumes::transfers::unbind_from_paths;
 pub use volumes::transfers::{DataGroup, misses_volume};
-pub use volumes::{DataLoss, Disposal, StorageCondition, VolumeRecord};
+pub use volumes::{DataLoss, Disposal, RestoreCheck, StorageCondition, VolumeRecord};
 pub use volumes::{ServiceInForce, host_path_name, is_host_path, key_in_revision};
 
 /// The row that exists once a cluster is initialised.
@@ -195,6 +197,8 @@ pub struct State {
     pub(crate) tombstones: Table<(NodeName, CopyId), Tombstone>,
     /// The rules for the copies and backups of volumes, by their owners and their names.
     pub(crate) protections: Table<(DeploymentName, StorageName), VolumeProtection>,
+    /// What is known about data, by the id of its lineage.
+    pub(crate) data_histories: Table<String, DataHistory>,
     /// Notifications and filling disks.
     pub(crate) monitoring: Arc<MonitoringState>,
     /// The floating address, the DNS records and the witnesses.

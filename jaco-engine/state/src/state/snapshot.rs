@@ -17,7 +17,7 @@ use jaco_model::{
 use prost::Message as _;
 
 use super::{
-    Cluster, DataLoss, Document, Issuance, ReleasedAddress, Remembered, ReplicaVolume,
+    Cluster, DataHistory, DataLoss, Document, Issuance, ReleasedAddress, Remembered, ReplicaVolume,
     RetiredToken, State, StoredRevision, Table, Tombstone, VolumeProtection, VolumeRecord,
     row::{Row, optional},
 };
@@ -101,6 +101,7 @@ fn message(state: &State) -> pb::Snapshot {
         volume_backups,
         tombstones,
         protections,
+        data_histories,
         monitoring,
         edge,
         repos,
@@ -173,6 +174,7 @@ fn message(state: &State) -> pb::Snapshot {
         volume_backups: write_named(volume_backups),
         tombstones: rows(tombstones),
         protections: rows(protections),
+        data_histories: rows(data_histories),
         volumes_left_at: volumes_left_at.iter().map(|(id, at)| (id.to_string(), **at)).collect(),
         data_losses: data_losses
             .iter()
@@ -279,6 +281,9 @@ pub fn read(bytes: &[u8]) -> Result<State, SnapshotError> {
         volume_backups: read_named("backup of a volume", m.volume_backups)?,
         tombstones: keyed("tombstone", m.tombstones, |row: &Tombstone| {
             (row.node.clone(), row.directory.clone())
+        })?,
+        data_histories: keyed("history of data", m.data_histories, |row: &DataHistory| {
+            row.lineage.clone()
         })?,
         protections: keyed("protection", m.protections, |row: &VolumeProtection| {
             (row.deployment.clone(), row.name.clone())

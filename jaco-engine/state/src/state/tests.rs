@@ -111,6 +111,8 @@ fn full() -> State {
         alias: Some("pgdata".into()),
     };
     s.state.protections.put((name("shop"), "shop_data".into()), Arc::new(protection));
+    let history = crate::testing::builders::data_history();
+    s.state.data_histories.put(history.lineage.clone(), Arc::new(history));
     s.state.copies.put(copy.id.clone(), Arc::new(copy));
     s.state.transfers.put(transfer.id.clone(), Arc::new(transfer));
     let key = s.state.virtual_addresses().next().unwrap().key.clone();

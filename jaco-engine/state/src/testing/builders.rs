@@ -5,11 +5,12 @@
 use std::{collections::BTreeMap, net::SocketAddr};
 
 use jaco_model::model::{
-    Actor, Availability, CertificateSource, ClusterId, ContainerSpec, DeploymentName, Digest,
-    Identity, Intent, NetworkName, NetworkSpec, Node, NodeCondition, NodeFacts, NodeId, NodeName,
-    NodeStatus, Observation, OperatorToken, Replica, ReplicaId, ReplicaReport, ReplicaState,
-    Report, Role, RouteDefinition, RouteOptions, Sealed, ServiceDefinition, ServiceName, Slot,
-    Span, StoredCertificate, Timestamp, UpdateConfig, VolumeName, VolumeRef, VolumeSpec,
+    Actor, Availability, CertificateSource, ClusterId, ContainerSpec, CopyPolicy, DeploymentName,
+    Digest, Identity, Intent, NetworkName, NetworkSpec, Node, NodeCondition, NodeFacts, NodeId,
+    NodeName, NodeStatus, Observation, OperatorToken, Replica, ReplicaId, ReplicaReport,
+    ReplicaState, Report, Role, RouteDefinition, RouteOptions, Sealed, ServiceDefinition,
+    ServiceName, Slot, Span, StoredCertificate, Timestamp, UpdateConfig, VolumeName, VolumeRef,
+    VolumeSpec,
 };
 
 use super::CURRENT_VERSION;
@@ -18,8 +19,9 @@ use crate::{
         Action, ApplyDeployment, Command, Envelope, InitCluster, Outcome, Reconcile, UpdateNode,
     },
     state::{
-        Cluster, InactiveServices, State, StoredService, StoredTraefikConfig, TaskDefinition,
-        Transaction, Transfer, TransferOperation,
+        Cluster, DataHistory, DataWriter, InactiveServices, SavedVersion, ServiceImages, State,
+        StoredService, StoredTraefikConfig, TaskDefinition, Transaction, Transfer,
+        TransferOperation,
     },
 };
 
@@ -403,6 +405,38 @@ pub fn traefik_config(text: &str) -> StoredTraefikConfig {
         text: sealed(plain),
         digest: Digest::of(plain),
         size_bytes: plain.len() as u64,
+    }
+}
+
+/// Returns a history with a writer and a safety point.
+#[must_use]
+pub fn data_history() -> DataHistory {
+    let volume =
+        VolumeRef { id: "shop/data".into(), name: "shop_data".into(), deployment: name("shop") };
+    let images = ServiceImages::from([(name("db"), "postgres:16".to_owned())]);
+    let writer = DataWriter {
+        service: name("db"),
+        target: "/data".to_owned(),
+        image: "postgres:17".to_owned(),
+        since: Timestamp(5),
+    };
+    DataHistory {
+        lineage: "a".to_owned(),
+        position: 9,
+        volume,
+        node: name("a"),
+        location: "shop_data".to_owned(),
+        writers: vec![writer],
+        images: images.clone(),
+        revision: 3,
+        is_from_commit: true,
+        rejected: ["sha256:1".to_owned()].into(),
+        saved: vec![SavedVersion { copy: "c1".into(), taken_at: Timestamp(4), images }],
+        policy: CopyPolicy::default(),
+        is_lasting: true,
+        deleted_by: Some(name("ann")),
+        is_forgotten: true,
+        backup: None,
     }
 }
 

@@ -11,8 +11,8 @@ use jaco_model::model::{
 use crate::{
     assignment::depend::has_started,
     state::{
-        PendingSafetyPoint, State, StorageCondition, StoredRevision, StoredSafetyPoint, Transfer,
-        TransferOperation, VolumeRecord, is_cut_off,
+        PendingSafetyPoint, Rules, State, StorageCondition, StoredRevision, StoredSafetyPoint,
+        Transfer, TransferOperation, VolumeRecord, is_cut_off,
     },
 };
 
@@ -240,6 +240,39 @@ impl State {
             (restored..saved.number).contains(&point.revision) && !point.parts.is_empty()
         })?;
         self.find_earlier_safety_point(name, earlier).or(Some(earlier))
+    }
+
+    /// Lists the volumes that only the versions after a safety point have had. Their data does not
+    /// fit the data of that safety point.
+    pub fn list_added_volumes(
+        &self,
+        name: &DeploymentName,
+        point: &StoredSafetyPoint,
+    ) -> Vec<&VolumeRecord> {
+        let saved =
+            self.stored_revision(name, point.revision).filter(|_| self.follows(Rules::V0_1_4));
+        let Some(saved) = saved else { return Vec::new() };
+
+        let is_added = |record: &&VolumeRecord| {
+            let data = &record.volume.name;
+            let is_saved = point.volumes().any(|volume| volume.name == *data)
+                || saved.services.values().any(|service| service.schedule.volumes.contains(data));
+            let mut later = self.stored_revisions(name).filter(|later| later.number > saved.number);
+            let is_written = later.any(|revision| {
+                revision
+                    .services
+                    .values()
+                    .any(|service| service.schedule.written_data().contains(&data))
+            });
+            is_written && !is_saved && self.volume_users(record).all(|(user, ..)| user == name)
+        };
+        let own = self.volume_records().filter(|record| {
+            record.volume.deployment == *name
+                && record.has_data()
+                && !record.spare
+                && !record.volume.removing
+        });
+        own.map(|record| &**record).filter(is_added).collect()
     }
 
     /// Returns whether a copy of a safety point still has a volume.

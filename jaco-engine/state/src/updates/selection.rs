@@ -103,10 +103,16 @@ impl State {
             || self.is_rejected(name, finding)
     }
 
+    /// Returns whether the data of a deployment has rejected a build under an earlier deployment.
+    fn is_rejected_for_data(&self, name: &DeploymentName, digest: &str) -> bool {
+        self.list_histories_of(name).any(|history| history.rejected.contains(digest))
+    }
+
     fn is_rejected(&self, name: &DeploymentName, finding: &ImageFinding) -> bool {
         let mut rejected = self.updates(name).rejected.iter();
         finding.candidate.as_ref().is_some_and(|candidate| {
             rejected.any(|build| build.matches(&candidate.build, &finding.platforms))
+                || self.is_rejected_for_data(name, &candidate.build.digest)
         })
     }
 
@@ -124,6 +130,7 @@ impl State {
                 && self.is_rejected(name, finding)
         };
         record.rejected.iter().any(|build| build.digest == digest)
+            || self.is_rejected_for_data(name, digest)
             || record.findings.values().any(is_alias)
     }
 }

@@ -33,6 +33,11 @@ const FULL_PERMILLE: (u32, u32) = (950, 930);
 /// Free bytes with which no disk counts as full, and the free bytes with which a full one recovers.
 const SUFFICIENT_BYTES: (u64, u64) = (10 << 30, 12 << 30);
 
+/// A disk is exhausted if less than these bytes and less than this part of it are free. Copies
+/// stop at twice as much, so they never exhaust it.
+const EXHAUSTED_BYTES: u64 = 512 << 20;
+const EXHAUSTED_DIVISOR: u64 = 40;
+
 /// Space on a disk.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DiskSpace {
@@ -50,6 +55,14 @@ impl DiskSpace {
         let available = u128::from(self.available_bytes);
         let permille = (used * 1000).div_ceil((used + available).max(1));
         u32::try_from(permille).unwrap_or(1000)
+    }
+
+    /// Returns whether applications have taken half of the space that copies of volumes leave to them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_exhausted(self) -> bool {
+        let total = self.used_bytes.saturating_add(self.available_bytes);
+        self.available_bytes < EXHAUSTED_BYTES.min(total / EXHAUSTED_DIVISOR)
     }
 
     /// Returns whether too little is left for new replicas. A disk that `was_full` needs more, so that the answer does not flap.

@@ -62,6 +62,49 @@ pub(crate) fn describe_replaced(name: &str, node: &str) -> Reason {
     Reason { code: Some(ErrorCode::VolumeMissing), message }
 }
 
+/// Returns the reason to wait for a volume that cannot be checked.
+pub(crate) fn describe_unreachable(name: &str, node: &str) -> Reason {
+    let message = format!(
+        "this node cannot read the directory of volume {name}; check its disk, or run \
+         `jaco volume adopt {name} --node {node}` to start without that check"
+    );
+    Reason { code: Some(ErrorCode::VolumeMissing), message }
+}
+
+/// Returns the reason to wait for a directory of the host that has been replaced.
+pub(crate) fn describe_other_directory(name: &str, path: &str, node: &str) -> Reason {
+    let message = format!(
+        "{path} is no longer the directory that had the data of {name}; check that its disk is \
+         mounted, or run `jaco volume adopt {name} --node {node}` to start on what is there"
+    );
+    Reason { code: Some(ErrorCode::VolumeMissing), message }
+}
+
+/// Finds an anonymous volume that a container would lose, because its image declares a new one at
+/// another path instead. `mounted` is `spec` with the volumes of the image. Returns the name of the
+/// lost volume, and the reason to wait.
+pub(crate) fn find_abandoned_volume<'a>(
+    spec: &'a ContainerSpec,
+    mounted: &ContainerSpec,
+) -> Option<(&'a str, Reason)> {
+    let has = |spec: &ContainerSpec, path: &str| {
+        let paths = spec
+            .mounts
+            .iter()
+            .map(|mount| mount.as_kept().map_or(mount.target.as_str(), |(path, _)| path));
+        paths.map(Path::new).any(|other| other == Path::new(path))
+    };
+    let added = &mounted.mounts.iter().find(|mount| !has(spec, &mount.target))?.target;
+    let mut kept = spec.mounts.iter().filter_map(Mount::as_kept);
+    let (path, name) = kept.find(|(path, _)| !has(mounted, path))?;
+
+    let message = format!(
+        "its image keeps data at {added}, and would start without the data at {path}; to proceed, \
+         list either path under `volumes` of the service"
+    );
+    Some((name, Reason { code: Some(ErrorCode::ConfirmationRequired), message }))
+}
+
 /// Returns the volumes and host paths that a container may change.
 pub(crate) fn list_written<'a>(
     spec: &'a ContainerSpec,

@@ -9,7 +9,7 @@ use jaco_model::{
 
 use super::Worker;
 use crate::{
-    container::{Container, ContainerMounts, RuntimeError, label},
+    container::{Container, ContainerMounts, RuntimeError, identify_directory, label},
     reconcile::{
         engine::SharedEngine,
         volumes::wait::{self, Successor, VolumeWait, find_predecessor, read_volume_facts},
@@ -63,10 +63,7 @@ impl Worker {
 
         let mut reason = None;
         if let Some(facts) = &facts {
-            reason = self.find_missing_volume(facts).await?;
-            if reason.is_none() {
-                reason = self.claim_data(replica, spec, facts, has_run).await?;
-            }
+            reason = self.check_data(replica, spec, facts, has_run).await?;
         }
 
         // While the engine was answering, a successor that `replica` does not list may have started.
@@ -95,6 +92,42 @@ impl Worker {
         Ok(None)
     }
 
+    /// Returns the reason to wait, unless the storage has the expected data and no other writer.
+    async fn check_data(
+        &self,
+        replica: &AssignedReplica,
+        spec: &ContainerSpec,
+        facts: &AssignedVolumes,
+        has_run: bool,
+    ) -> Result<Option<Reason>, RuntimeError> {
+        if let Some(reason) = self.find_missing_volume(facts).await? {
+            return Ok(Some(reason));
+        }
+
+        let mounted = match self.with_volumes(replica, spec).await {
+            Ok(mounted) => mounted,
+            // Creating the container handles an image that has vanished, and the check is repeated
+            // before the start.
+            Err(error) if error.is_not_found() || error.is_definitive_for_image() => spec.clone(),
+            Err(error) => return Err(error),
+        };
+        if let Some((name, reason)) = wait::find_abandoned_volume(spec, &mounted)
+            && !self.is_empty(name).await?
+        {
+            return Ok(Some(reason));
+        }
+        self.claim_data(replica, &mounted, facts, has_run).await
+    }
+
+    /// Returns true only if it is certain that a volume has no files.
+    async fn is_empty(&self, name: &str) -> Result<bool, RuntimeError> {
+        let volumes = self.engine.runtime.volumes().await?;
+        let path =
+            volumes.into_iter().find(|volume| volume.name == name).and_then(|found| found.path);
+        Ok(path
+            .is_some_and(|path| fs::read_dir(path).is_ok_and(|mut files| files.next().is_none())))
+    }
+
     async fn find_missing_volume(
         &self,
         facts: &AssignedVolumes,
@@ -110,6 +143,14 @@ impl Worker {
                 return Ok(Some(wait::describe_missing(name, location)));
             }
         }
+
+        let node = self.engine.newest().map(|assignment| assignment.node.to_string());
+        let node = node.unwrap_or_default();
+        for (name, expected) in &facts.identities {
+            if identify_directory(&expected.path).ok().as_ref() != Some(expected) {
+                return Ok(Some(wait::describe_other_directory(name, &expected.path, &node)));
+            }
+        }
         if facts.lineages.is_empty() {
             return Ok(None);
         }
@@ -121,8 +162,11 @@ impl Worker {
             })?;
             if is_other_data {
                 let name = facts.recorded.get(&volume.name).unwrap_or(&volume.name);
-                let node = self.engine.newest().map(|assignment| assignment.node.to_string());
-                return Ok(Some(wait::describe_replaced(name, &node.unwrap_or_default())));
+                return Ok(Some(if volume.is_out_of_reach {
+                    wait::describe_unreachable(name, &node)
+                } else {
+                    wait::describe_replaced(name, &node)
+                }));
             }
         }
         Ok(None)
@@ -138,14 +182,7 @@ impl Worker {
         has_run: bool,
     ) -> Result<Option<Reason>, RuntimeError> {
         let Some(assignment) = self.engine.newest() else { return Ok(None) };
-        let spec = match self.with_volumes(replica, spec).await {
-            Ok(spec) => spec,
-            // Creating the container handles an image that has vanished, and the check is repeated
-            // before the start.
-            Err(error) if error.is_not_found() || error.is_definitive_for_image() => spec.clone(),
-            Err(error) => return Err(error),
-        };
-        let written = wait::list_written(&spec, facts);
+        let written = wait::list_written(spec, facts);
         if written.is_empty() {
             return Ok(None);
         }

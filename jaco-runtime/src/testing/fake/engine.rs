@@ -223,7 +223,7 @@ impl ContainerRuntime for FakeRuntime {
     async fn volumes(&self) -> Result<Vec<EngineVolume>, RuntimeError> {
         let world = self.lock();
         world.check_reachable()?;
-        Ok(world.volumes.values().cloned().collect())
+        Ok(world.list_volumes())
     }
 
     async fn volume_disk(&self) -> Result<Option<DiskSpace>, RuntimeError> {

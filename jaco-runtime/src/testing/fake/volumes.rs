@@ -54,6 +54,7 @@ impl FakeWorld {
             options: request.driver_opts.clone(),
             path: None,
             lineage_file: None,
+            is_out_of_reach: false,
         };
         let directory = self.volume_directory.as_ref().filter(|_| volume.is_plain_directory());
         volume.path = directory.map(|directory| directory.join(&request.name));
@@ -63,6 +64,20 @@ impl FakeWorld {
         created.map_err(|source| RuntimeError::Files { operation: "create a volume", source })?;
         self.volumes.insert(request.name.clone(), volume);
         Ok(())
+    }
+
+    /// Lists the volumes. Those whose directories a test has taken away are out of reach.
+    pub(super) fn list_volumes(&self) -> Vec<EngineVolume> {
+        let describe = |volume: &EngineVolume| match &volume.path {
+            Some(path) if !path.is_dir() => EngineVolume {
+                path: None,
+                lineage_file: None,
+                is_out_of_reach: true,
+                ..volume.clone()
+            },
+            _ => volume.clone(),
+        };
+        self.volumes.values().map(describe).collect()
     }
 
     /// Creates the missing sources of bind mounts, in memory.

@@ -6,7 +6,7 @@ use jaco_engine::testing::replay::ReplayedEntry;
 
 use super::{Broken, Invariant};
 use jaco_model::model::{DeploymentName, UpdateOrder};
-use jaco_state::state::StoredRevision;
+use jaco_state::state::{StoredRevision, unbind_from_paths};
 
 #[derive(Default)]
 pub(super) struct Revisions {
@@ -48,13 +48,16 @@ impl Invariant for Revisions {
     }
 }
 
-/// Returns true if a revision still has the same content. A restart only raises its epochs, and an anonymous volume only
-/// binds a service to its node.
+/// Returns true if a revision still has the same content. A restart only raises its epochs, an anonymous volume only
+/// binds a service to its node, and the move of a directory only releases it.
 fn same_content(was: &StoredRevision, is: &StoredRevision) -> bool {
     let mut then = was.clone();
     for (name, service) in &mut then.services {
         if let Some(now) = is.services.get(name).filter(|now| now.epoch >= service.epoch) {
             service.epoch = now.epoch;
+            if service.schedule.constraints != now.schedule.constraints {
+                unbind_from_paths(&mut service.schedule, |_| true);
+            }
             if now.schedule.stateful && now.schedule.update.order == UpdateOrder::StopFirst {
                 let schedule = &mut service.schedule;
                 schedule.stateful = true;

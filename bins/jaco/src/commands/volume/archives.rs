@@ -212,8 +212,7 @@ async fn save_group(
 ) -> Result<Vec<ExportReport>, Error> {
     let options = ExportOptions::new().with_copy(CopyId::from(export.copy.as_str()));
     let mut names = Vec::new();
-    let mut reports = Vec::new();
-
+    let mut paths = Vec::new();
     for volume in &export.volumes {
         let key = volume.id.key();
         let mut name = key.trim_start_matches(['.', '/']).replace(['/', ':'], "_");
@@ -223,6 +222,15 @@ async fn save_group(
         let path = directory.join(format!("{name}.tar"));
         names.push(name);
 
+        // The caller has not chosen these names, and an earlier export may have the only good data.
+        if path.exists() {
+            return Err(cannot_write(&path, io::ErrorKind::AlreadyExists.into()));
+        }
+        paths.push(path);
+    }
+
+    let mut reports = Vec::new();
+    for (volume, path) in export.volumes.iter().zip(paths) {
         let file = ExportFile::create(&path)?;
         let archive = client.volume(volume.id.clone()).start_export(&options).await?;
         reports.extend(save(&volume.id, archive.download().await?, Some(file), out).await?);

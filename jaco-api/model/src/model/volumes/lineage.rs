@@ -88,6 +88,19 @@ impl Lineages {
     }
 }
 
+/// Tells a directory of a host from another one at the same path, such as an empty mount point. A
+/// mark inside it would be visible to containers.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DirectoryIdentity {
+    /// Its absolute path.
+    pub path: String,
+    /// Its inode number, which a later directory may get again.
+    pub inode: u64,
+    /// The time of its creation in nanoseconds, if its file system records that.
+    pub created_at: Option<u64>,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

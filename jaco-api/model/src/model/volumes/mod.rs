@@ -176,6 +176,11 @@ pub struct AssignedVolumes {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub lineages: BTreeMap<String, String>,
+    /// The directories of the host that have its data, by the names that people know. Another
+    /// directory at such a path is missing too.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub identities: BTreeMap<String, lineage::DirectoryIdentity>,
     /// The newest lineage among its volumes that a failover, a restore, a clone or an import has begun.
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]

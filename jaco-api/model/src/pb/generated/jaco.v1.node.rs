@@ -6074,6 +6074,9 @@ pub struct Snapshot {
     pub update_settings: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     #[prost(message, repeated, tag = "91")]
     pub released_addresses: ::prost::alloc::vec::Vec<ReleasedAddressRow>,
+    /// Since 0.1.4.
+    #[prost(message, repeated, tag = "92")]
+    pub data_histories: ::prost::alloc::vec::Vec<DataHistoryRow>,
 }
 /// The setting `traefik_config`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6102,6 +6105,92 @@ pub struct ProtectionRow {
     /// The `name` in the compose file for which the volume stands.
     #[prost(string, optional, tag = "5")]
     pub alias: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// What is known about the data of one lineage. Its node also keeps this beside the data.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DataHistoryRow {
+    #[prost(string, tag = "1")]
+    pub lineage: ::prost::alloc::string::String,
+    /// The index of the log at its last change.
+    #[prost(uint64, tag = "2")]
+    pub position: u64,
+    #[prost(message, optional, tag = "3")]
+    pub volume: ::core::option::Option<VolumeRef>,
+    #[prost(string, tag = "4")]
+    pub node: ::prost::alloc::string::String,
+    /// A name in the engine, or an absolute path.
+    #[prost(string, tag = "5")]
+    pub location: ::prost::alloc::string::String,
+    /// The oldest first.
+    #[prost(message, repeated, tag = "6")]
+    pub writers: ::prost::alloc::vec::Vec<data_history_row::Writer>,
+    /// The images of all services that ran with the data, by service.
+    #[prost(btree_map = "string, string", tag = "7")]
+    pub images: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(uint64, tag = "8")]
+    pub revision: u64,
+    #[prost(bool, tag = "9")]
+    pub from_commit: bool,
+    /// The digests of builds whose updates were rolled back.
+    #[prost(string, repeated, tag = "10")]
+    pub rejected: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "11")]
+    pub saved: ::prost::alloc::vec::Vec<data_history_row::SavedVersion>,
+    /// As JSON, like that of a `ProtectionRow`.
+    #[prost(bytes = "vec", tag = "12")]
+    pub policy: ::prost::alloc::vec::Vec<u8>,
+    /// It has been the data of neither a cache nor a preview.
+    #[prost(bool, tag = "13")]
+    pub lasting: bool,
+    #[prost(string, optional, tag = "14")]
+    pub deleted_by: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "15")]
+    pub forgotten: bool,
+    /// The results of its backups when it was deleted.
+    #[prost(message, optional, tag = "16")]
+    pub backup: ::core::option::Option<VolumeBackupStatus>,
+}
+/// Nested message and enum types in `DataHistoryRow`.
+pub mod data_history_row {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Writer {
+        #[prost(string, tag = "1")]
+        pub service: ::prost::alloc::string::String,
+        /// The path in the container.
+        #[prost(string, tag = "2")]
+        pub target: ::prost::alloc::string::String,
+        #[prost(string, tag = "3")]
+        pub image: ::prost::alloc::string::String,
+        #[prost(uint64, tag = "4")]
+        pub since: u64,
+    }
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct SavedVersion {
+        /// The copy that has the data.
+        #[prost(string, tag = "1")]
+        pub copy: ::prost::alloc::string::String,
+        #[prost(uint64, tag = "2")]
+        pub taken_at: u64,
+        #[prost(btree_map = "string, string", tag = "3")]
+        pub images: ::prost::alloc::collections::BTreeMap<
+            ::prost::alloc::string::String,
+            ::prost::alloc::string::String,
+        >,
+    }
+}
+/// The directory of a host that has the data of a volume.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DirectoryIdentity {
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub inode: u64,
+    /// In nanoseconds; absent if its file system does not record that.
+    #[prost(uint64, optional, tag = "3")]
+    pub created_at: ::core::option::Option<u64>,
 }
 /// Tells a node to delete a directory of its copies.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6704,6 +6793,14 @@ pub struct VolumeRow {
     /// It has data, but no manifest has said yet what its name is.
     #[prost(bool, tag = "16")]
     pub provisional: bool,
+    /// Since 0.1.4.
+    #[prost(message, optional, tag = "17")]
+    pub directory: ::core::option::Option<DirectoryIdentity>,
+    #[prost(enumeration = "RestoreCheck", tag = "18")]
+    pub check: i32,
+    /// Its data becomes a copy without an expiry instead of trash.
+    #[prost(bool, tag = "19")]
+    pub set_aside: bool,
 }
 /// Data of a service that an operator has given up.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6866,6 +6963,36 @@ impl ReplicaIntent {
             "REPLICA_INTENT_UNSPECIFIED" => Some(Self::Unspecified),
             "REPLICA_INTENT_RUN" => Some(Self::Run),
             "REPLICA_INTENT_REMOVE" => Some(Self::Remove),
+            _ => None,
+        }
+    }
+}
+/// Says whether the disk of a volume has been compared with a restored state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RestoreCheck {
+    Passed = 0,
+    Due = 1,
+    Ahead = 2,
+}
+impl RestoreCheck {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Passed => "RESTORE_CHECK_PASSED",
+            Self::Due => "RESTORE_CHECK_DUE",
+            Self::Ahead => "RESTORE_CHECK_AHEAD",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "RESTORE_CHECK_PASSED" => Some(Self::Passed),
+            "RESTORE_CHECK_DUE" => Some(Self::Due),
+            "RESTORE_CHECK_AHEAD" => Some(Self::Ahead),
             _ => None,
         }
     }
@@ -7281,6 +7408,20 @@ pub struct ApplyWithVolumes {
     /// Since 0.1.3: whether a safety point is taken, as JSON.
     #[prost(bytes = "vec", optional, tag = "9")]
     pub safety_point: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// Since 0.1.4: the versions that the kept data of a deleted deployment has had, the oldest first.
+    #[prost(message, repeated, tag = "10")]
+    pub earlier: ::prost::alloc::vec::Vec<apply_with_volumes::EarlierVersion>,
+}
+/// Nested message and enum types in `ApplyWithVolumes`.
+pub mod apply_with_volumes {
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct EarlierVersion {
+        #[prost(message, optional, tag = "1")]
+        pub apply: ::core::option::Option<super::ApplyDeployment>,
+        /// The copies of its safety point.
+        #[prost(string, repeated, tag = "2")]
+        pub copies: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    }
 }
 /// Creates a one-off task.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7343,7 +7484,7 @@ pub struct ExamineVolumes {
 }
 /// Nested message and enum types in `ExamineVolumes`.
 pub mod examine_volumes {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    #[derive(Clone, PartialEq, ::prost::Message)]
     pub struct Finding {
         #[prost(string, tag = "1")]
         pub name: ::prost::alloc::string::String,
@@ -7355,6 +7496,18 @@ pub mod examine_volumes {
         pub mark: ::core::option::Option<super::Lineage>,
         #[prost(enumeration = "super::StorageCondition", tag = "4")]
         pub condition: i32,
+        /// Since 0.1.4, like the following fields.
+        #[prost(message, optional, tag = "5")]
+        pub directory: ::core::option::Option<super::DirectoryIdentity>,
+        /// The new history. Its position is that of the history which it replaces.
+        #[prost(message, optional, tag = "6")]
+        pub history: ::core::option::Option<super::DataHistoryRow>,
+        /// The disk knows more than the state.
+        #[prost(bool, tag = "7")]
+        pub recovered: bool,
+        /// The services must not start on it.
+        #[prost(bool, tag = "8")]
+        pub ahead: bool,
     }
 }
 /// Records what a node has done and found in the directory of its copies.

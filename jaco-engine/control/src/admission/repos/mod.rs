@@ -4,7 +4,10 @@ mod config;
 mod options;
 mod variables;
 
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use jaco_model::{
     error::{ApiError, ErrorCode},
@@ -20,6 +23,9 @@ use jaco_state::{
 pub(crate) use self::config::{RepoConfig, compile_globs, unreadable};
 use super::{VisibleDeployments, permit_change, permit_unlimited};
 
+/// The names of the services in the compose files of a commit.
+pub(crate) type CommittedServices = BTreeMap<DeploymentName, BTreeSet<String>>;
+
 /// The facts that distinguish the apply of a commit from an operator's.
 #[derive(Debug, Clone)]
 pub(crate) struct CommitApply {
@@ -32,6 +38,8 @@ pub(crate) struct CommitApply {
     pub(crate) has_unset_variables: bool,
     /// True if a preview may use only the secrets that are assigned to it.
     pub(crate) withholds_secrets: bool,
+    /// The services that the commit has for each of its deployments.
+    pub(crate) services: Arc<CommittedServices>,
 }
 
 /// Refuses patterns that would delete a preview, because a typo must not cost its volumes.

@@ -7,6 +7,7 @@ use jaco_model::{
 };
 use jaco_state::{command::SafetyRequest, seal::Keyring, state::State};
 
+use super::earlier_versions::recall_images;
 use crate::admission::{AdmittedManifest, TagMeaning, TagMeanings, deploy::open_container};
 
 impl AdmittedManifest {
@@ -18,31 +19,43 @@ impl AdmittedManifest {
         tags: &mut TagMeanings,
     ) {
         let name = &self.document.deployment;
-        let Some(active) = state.active_revision(name) else { return };
         for (image, meaning) in tags {
-            let TagMeaning::InRegistry { digest, .. } = &*meaning else { continue };
+            let TagMeaning::InRegistry { digest, .. } = meaning else { continue };
             if !state.is_rejected_digest(name, digest) {
                 continue;
             }
 
             // An automatic rollback may have left a writer at that build.
-            let mut users =
-                active.services.iter().filter(|(_, service)| service.schedule.image == image.name);
-            let behind = users.find(|(service, planned)| {
-                let spec = open_container(state, keyring, service, planned);
-                spec.is_ok_and(|spec| {
-                    spec.image.split_once('@').is_some_and(|(_, pinned)| pinned != digest)
-                })
+            let is_behind = |reference: &str| {
+                reference
+                    .split_once('@')
+                    .is_some_and(|(tag, pinned)| tag == image.name && pinned != digest)
+            };
+            let mut active =
+                state.active_revision(name).into_iter().flat_map(|active| &active.services);
+            let running = active.find(|(service, planned)| {
+                open_container(state, keyring, service, planned)
+                    .is_ok_and(|spec| is_behind(&spec.image))
             });
-            if let Some((service, _)) = behind {
-                let message = format!(
-                    "{} keeps its digest, because the update to {} was rolled back",
-                    image.name,
-                    shorten_digest(digest)
-                );
-                let hint = format!("`jaco update {name}/{service} --force` installs it anyway");
-                self.warnings.push(Diagnostic::of_cluster(message, Some(hint)));
-                *meaning = TagMeaning::Unknown(None);
+            let remembered =
+                recall_images(state, name).into_iter().find(|(_, last)| is_behind(last));
+            let Some(service) = running
+                .map(|(service, _)| service)
+                .or(remembered.as_ref().map(|(service, _)| service))
+            else {
+                continue;
+            };
+
+            let message = format!(
+                "{} keeps its digest, because the update to {} was rolled back",
+                image.name,
+                shorten_digest(digest)
+            );
+            let hint = format!("`jaco update {name}/{service} --force` installs it anyway");
+            self.warnings.push(Diagnostic::of_cluster(message, Some(hint)));
+            match remembered.as_ref().and_then(|(_, last)| last.split_once('@')) {
+                Some((_, last)) if running.is_none() => last.clone_into(digest),
+                _ => *meaning = TagMeaning::Unknown(None),
             }
         }
     }
@@ -55,23 +68,34 @@ impl AdmittedManifest {
         option: Option<bool>,
     ) -> Result<(), ApiError> {
         let name = &self.document.deployment;
-        if state.deployment(name).is_none() {
+        let is_deleted = state.deployment(name).is_none();
+        if is_deleted && !self.has_kept_data(state) {
             return Ok(());
         }
 
+        let remembered = recall_images(state, name);
         let mut changed = Vec::new();
         for (service, (schedule, spec)) in &self.document.services {
             // An image that cannot be compared counts as changed.
             let old = state.active_service(name, service);
             let old = old.and_then(|planned| open_container(state, keyring, service, planned).ok());
-            if old.is_none_or(|old| old.image != spec.image) {
+            let old = if is_deleted {
+                remembered.get(service)
+            } else {
+                old.as_ref().map(|old| &old.image)
+            };
+            if old != Some(&spec.image) {
                 changed.push((service, schedule));
             }
         }
         let key = changed.first().and_then(|(_, schedule)| schedule.updates.safety_point);
-        let is_protected = changed
-            .iter()
-            .any(|(service, schedule)| self.writes_protected_data(state, service, schedule));
+        let is_protected = changed.iter().any(|(service, schedule)| {
+            // No revision is left to which a rollback could return, and nobody has seen the image on this data.
+            let meets_kept_data = is_deleted
+                && remembered.contains_key(*service)
+                && !state.list_written_data(name, service, schedule).is_empty();
+            meets_kept_data || self.writes_protected_data(state, service, schedule)
+        });
 
         self.safety_point = match (option, key) {
             (Some(false), _) => Some(SafetyRequest::Declined),
@@ -79,7 +103,11 @@ impl AdmittedManifest {
             (None, None) if is_protected => Some(SafetyRequest::Implied),
             (None, _) => None,
         };
-        if self.safety_point.is_some_and(|request| request != SafetyRequest::Declined) {
+        let is_saved = self.safety_point.is_some_and(|request| request != SafetyRequest::Declined);
+        if is_deleted {
+            self.earlier = self.list_earlier_versions(state, keyring, is_saved);
+        }
+        if is_saved {
             let uncopyable = state.find_safety_scope(name).uncopyable;
             if !uncopyable.is_empty() {
                 let message =

@@ -74,6 +74,18 @@ pub(crate) fn plan_data_rollback(
         }
     }
 
+    for record in state.list_added_volumes(name, stored) {
+        let id = state.volume_id(record);
+        if record.can_be_set_aside() {
+            let node = state.node_name(record.volume.node);
+            plan.set_aside
+                .insert(id.to_string(), format!("a copy on {node}, which does not expire"));
+        } else {
+            let message = format!("{id} keeps the writes of the newer version, which has added it");
+            let hint = "empty it before a later version mounts it again".to_owned();
+            plan.warnings.push(Diagnostic::of_data(message, Some(hint)));
+        }
+    }
     if let Some(earlier) = state.find_earlier_safety_point(name, stored) {
         let message = "another failed version had already run on this data".to_owned();
         let revision = earlier.revision;

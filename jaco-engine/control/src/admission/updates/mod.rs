@@ -2,6 +2,7 @@
 
 mod applies;
 mod data_rollback;
+mod earlier_versions;
 mod tags;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +29,7 @@ pub(crate) use self::{
 use super::{
     deploy::{check_changeable, find_service, missing_deployment, open_container},
     images::platforms::add_fallback_platforms,
-    unpin,
+    revisions::set_digest,
 };
 
 /// Checks a request for an update before any registry is asked.
@@ -118,7 +119,7 @@ pub(crate) fn build_update(
     for (service, planned) in &revision.services {
         let Some(build) = builds.get(service) else { continue };
         let mut spec = open_container(state, keyring, service, planned)?;
-        spec.image = format!("{}@{}", unpin(&spec.image), build.digest);
+        set_digest(&mut spec, &build.digest);
 
         let mut platforms = BTreeSet::new();
         if planned.schedule.platform.is_none() {

@@ -5,7 +5,7 @@ use jaco_model::model::{
     binds_host_directory, image_repository, is_system_path, network_address, path_below,
     volume_location,
 };
-use jaco_state::state::{State, is_host_path};
+use jaco_state::state::{State, host_path_name, is_host_path};
 
 /// The store that contains the data of a mount.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,6 +45,20 @@ impl DataAccess<'_> {
 
     pub(super) fn is_external(&self) -> bool {
         matches!(self.mount.source, MountSource::Volume { external: true, .. })
+    }
+
+    /// Returns whether it is to an absolute path, which is other data on each node.
+    pub(super) fn is_absolute(&self) -> bool {
+        self.volume().is_none() && self.root == DataRoot::Host(None)
+    }
+
+    /// Returns the name of the row of its data, or the path if that has no row.
+    pub(super) fn name_storage(&self) -> StorageName {
+        match (self.volume(), &self.root) {
+            (Some(name), _) => name.into(),
+            (None, DataRoot::Host(Some(node))) => host_path_name(node, &self.path),
+            (None, _) => self.path.as_str().into(),
+        }
     }
 
     /// Returns whether both write with the same program.

@@ -103,7 +103,7 @@ pub(crate) fn adopt_volumes(
         permit_change(who, &known.volume.deployment)?;
         let name = &known.volume.name;
         let deployment = &known.volume.deployment;
-        if is_host_path(name) || (name.starts_with("jaco.") && known.volume.node != node.id) {
+        if (is_host_path(name) || name.starts_with("jaco.")) && known.volume.node != node.id {
             let hint = format!("`jaco volume move {id} --to {}` moves it", node.name);
             let kind = if is_host_path(name) { "a directory of its node" } else { "anonymous" };
             return Err(ApiError::new(
@@ -139,7 +139,7 @@ fn unknown(name: &str) -> ApiError {
 
 /// Returns the rows that an id or an engine name stands for, the spares last, if the caller may
 /// change them.
-pub(super) fn find_changeable<'a>(
+pub(crate) fn find_changeable<'a>(
     state: &'a State,
     who: &Principal,
     name: &str,

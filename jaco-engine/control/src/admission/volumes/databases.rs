@@ -5,12 +5,11 @@
 
 use std::collections::BTreeMap;
 
-use jaco_manifest::Diagnostic;
 use jaco_model::model::{
-    Borrowed, ContainerSpec, DeploymentDefinition, Hazard, Mode, ServiceName, StorageName,
-    UpdateOrder, image_repository, path_below,
+    Borrowed, ContainerSpec, DeploymentDefinition, Mode, ServiceName, UpdateOrder,
+    image_repository, path_below,
 };
-use jaco_state::state::{State, host_path_name};
+use jaco_state::state::{DataWriter, State};
 
 use super::{
     Inventories,
@@ -85,8 +84,6 @@ const SERVERS: &[&str] = &[
     "redis-server",
     "valkey-server",
 ];
-
-const ONE_SERVER: &str = "that corrupts a database: run one server on each volume";
 
 fn is_database_image(image: &str) -> bool {
     IMAGES.contains(&image.rsplit('/').next().unwrap_or(image))
@@ -205,28 +202,34 @@ impl<'a> Writers<'a> {
         let same = self.accesses.iter().filter(|other| other.overlaps(access));
         same.map(|other| self.list_competitors(other).values().sum()).max().unwrap_or_default()
     }
-
-    fn is_database(&self, access: &DataAccess<'_>, inventories: Option<&Inventories>) -> bool {
-        let target = access.mount.target.as_str();
-        let is_below = |paths: &[&str]| paths.iter().any(|path| path_below(target, path).is_some());
-        let configured = self.container(access.service).environment.get("PGDATA");
-
-        let name = name_storage(access);
-        let mut found = inventories.into_iter().flatten().map(|(_, inventory)| &inventory.volumes);
-        is_below(DATA_PATHS)
-            || configured.and_then(Option::as_deref).is_some_and(|path| paths_overlap(path, target))
-            || (is_database_image(access.image) && !is_below(OTHER_PATHS))
-            || found.any(|volumes| volumes.get(&name).is_some_and(|volume| volume.has_database))
-    }
 }
 
-/// Returns the name of the row of an access's data, or the path if it has no row.
-fn name_storage(access: &DataAccess<'_>) -> StorageName {
-    match (access.volume(), &access.root) {
-        (Some(name), _) => name.into(),
-        (None, DataRoot::Host(Some(node))) => host_path_name(node, &access.path),
-        (None, _) => access.path.as_str().into(),
-    }
+/// Returns whether an access of a manifest is to the files of a database.
+pub(super) fn has_database_files(
+    document: &DeploymentDefinition,
+    access: &DataAccess<'_>,
+    inventories: Option<&Inventories>,
+) -> bool {
+    let target = access.mount.target.as_str();
+    let is_below = |paths: &[&str]| paths.iter().any(|path| path_below(target, path).is_some());
+    let (_, container) = &document.services[access.service];
+    let configured = container.environment.get("PGDATA");
+
+    let name = access.name_storage();
+    let mut found = inventories.into_iter().flatten().map(|(_, inventory)| &inventory.volumes);
+    is_below(DATA_PATHS)
+        || configured.and_then(Option::as_deref).is_some_and(|path| paths_overlap(path, target))
+        || (is_database_image(access.image) && !is_below(OTHER_PATHS))
+        || found.any(|volumes| volumes.get(&name).is_some_and(|volume| volume.has_database))
+}
+
+/// Returns whether an image, or the path at which it has some data, is that of a well-known database.
+#[must_use]
+pub fn is_database_writer(writer: &DataWriter) -> bool {
+    let is_below =
+        |paths: &[&str]| paths.iter().any(|path| path_below(&writer.target, path).is_some());
+    is_below(DATA_PATHS)
+        || (is_database_image(image_repository(&writer.image)) && !is_below(OTHER_PATHS))
 }
 
 /// A manifest that is to replace the active one.
@@ -258,13 +261,14 @@ impl<'a> WriterChange<'a> {
 
     /// Returns whether the files on the nodes could make it a hazard.
     pub(crate) fn adds_writers(&self) -> bool {
-        self.list_contested().next().is_some() || self.find_borrowing_hazard().is_some()
+        self.list_contested().next().is_some()
     }
 
-    pub(crate) fn find_hazards(&self, inventories: Option<&Inventories>) -> Vec<Diagnostic> {
-        let mut hazards = Vec::new();
+    /// Describes the databases that would get a second server.
+    pub(super) fn list_conflicts(&self, inventories: Option<&Inventories>) -> Vec<String> {
+        let mut conflicts = Vec::new();
         for access in self.list_contested() {
-            if !self.after.is_database(access, inventories) {
+            if !has_database_files(self.after.document, access, inventories) {
                 continue;
             }
 
@@ -276,27 +280,21 @@ impl<'a> WriterChange<'a> {
                 [(service, count)] => format!("{count} replicas of {service}"),
                 _ => list_names(competitors.iter().map(|(service, _)| service)),
             };
-            let data = self.after.state.describe_volume(&name_storage(access));
-            let message =
-                format!("{writers} would write to the database files in {data} at the same time");
-            let hazard = Hazard::VolumeShared.to_warning(message, ONE_SERVER.to_owned());
-            if !hazards.contains(&hazard) {
-                hazards.push(hazard);
-            }
+            let data = self.after.state.describe_volume(&access.name_storage());
+            conflicts.push(format!(
+                "{writers} would write to the database files in {data} at the same time"
+            ));
         }
-        if hazards.is_empty() {
-            hazards.extend(self.find_borrowing_hazard());
+        if conflicts.is_empty() {
+            conflicts.extend(self.find_borrowing_conflict());
         }
-        hazards
+        conflicts
     }
 
-    fn find_borrowing_hazard(&self) -> Option<Diagnostic> {
+    fn find_borrowing_conflict(&self) -> Option<String> {
         let today = self.before.as_ref().map(Writers::list_borrowing_servers).unwrap_or_default();
         let mut pairs = self.after.list_borrowing_servers().into_iter();
         let [lender, service] = pairs.find(|pair| !today.contains(pair))?;
-
-        let message =
-            format!("`volumes_from` would start {service} on the database files of {lender}");
-        Some(Hazard::VolumeShared.to_warning(message, ONE_SERVER.to_owned()))
+        Some(format!("`volumes_from` would start {service} on the database files of {lender}"))
     }
 }

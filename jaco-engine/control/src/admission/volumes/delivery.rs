@@ -141,17 +141,28 @@ impl<'a> StorageChoice<'a> {
                 _ => mount.path == store.path,
             };
             let has_files = mount.content.is_some() || mount.has_unsent_files;
-            if is_elsewhere && has_files {
-                self.warn_undelivered(mount, "the files", &format!("it is {directory} on {node}"));
-                return;
-            }
+            let is_undelivered = is_elsewhere && has_files;
 
-            if matches!(mount.proposal, PathProposal::Host(..))
-                && self.state.is_replaced_path(&store.name())
+            // The directory has outdated or ruined files, which must not be copied over the data.
+            if self.state.is_replaced_path(&store.name())
+                && (is_undelivered || matches!(mount.proposal, PathProposal::Host(..)))
             {
-                let reason = format!("a transfer has replaced {directory} with a volume");
-                self.warn_undelivered(mount, "the files", &reason);
-                return;
+                let id = self.state.describe_volume(&store.name());
+                let message = format!(
+                    "the files in {} are not delivered: a transfer has replaced {directory} with a volume",
+                    mount.path
+                );
+                return self.warn(
+                    message,
+                    format!("the current data is in {id}, and `jaco volume export {id}` saves it"),
+                );
+            }
+            if is_undelivered {
+                return self.warn_undelivered(
+                    mount,
+                    "the files",
+                    &format!("it is {directory} on {node}"),
+                );
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_model::model::{DeploymentName, NodeId, StorageName};
+use jaco_model::model::{DeploymentName, Lineage, NodeId, StorageName};
 use serde::{Deserialize, Serialize};
 
 /// The facts about volumes that a node is asked for, in addition to the list of its volumes.
@@ -26,8 +26,14 @@ pub struct NodeInventory {
     pub volumes: BTreeMap<StorageName, FoundVolume>,
     /// The running containers that the cluster does not manage.
     pub foreign_containers: Vec<ForeignContainer>,
+    /// The lineages of the deployment's host directories that have outlived their rows.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub left_directories: BTreeMap<StorageName, Lineage>,
     /// True if its engine can mount a path inside a volume.
     pub mounts_subpaths: bool,
+    /// True if its disk is so full that it would empty its trash.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_out_of_space: bool,
 }
 
 /// A volume as its node sees it.
@@ -50,6 +56,9 @@ pub struct FoundVolume {
     /// True if it has the files of a database server. Only a query for a deployment finds that out.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_database: bool,
+    /// True if the node cannot reach its files, and therefore cannot move them to the trash.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_out_of_reach: bool,
     /// Its disk usage, if that was measured.
     pub size_bytes: Option<u64>,
 }

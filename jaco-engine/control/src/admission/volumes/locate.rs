@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
-        CopyRole, DeploymentDefinition, FILE_VOLUME_PREFIX, MountSource, NodeId, NodeName,
-        ServiceDefinition, ServiceName, StorageName, network_address,
+        DeploymentDefinition, FILE_VOLUME_PREFIX, MountSource, NodeId, NodeName, ServiceDefinition,
+        ServiceName, StorageName, network_address,
     },
 };
 use jaco_state::{
     scheduler::filter::{PlacementRequirements, find_expulsion},
-    state::{VolumeRecord, is_host_path, key_in_revision},
+    state::{State, VolumeRecord, is_host_path, key_in_revision},
 };
 
 use super::{FoundVolume, StorageChoice, VolumeCreator, list_names};
@@ -34,6 +34,43 @@ impl WantedVolume<'_> {
     fn binds_a_service(&self) -> bool {
         self.users.iter().any(|user| !user.is_global() && user.network_address(self.name).is_none())
     }
+}
+
+/// Returns the id that a volume of a manifest has or will have.
+pub(super) fn describe_volume(
+    state: &State,
+    document: &DeploymentDefinition,
+    name: &StorageName,
+) -> String {
+    if state.volume(name).is_none() {
+        let deployment = &document.deployment;
+        let mut paths =
+            document.services.values().flat_map(|(schedule, _)| schedule.relative_paths());
+        if let Some((_, path)) = paths.find(|(volume, _)| *volume == name) {
+            return format!("{deployment}/{path}");
+        }
+        if let Some((key, _)) = document.volumes.iter().find(|(_, spec)| spec.engine_name == *name)
+        {
+            return format!("{deployment}/{key}");
+        }
+    }
+    state.describe_volume(name)
+}
+
+/// Returns the node that a volume is on once the `found` volumes are recorded.
+pub(super) fn find_node(
+    state: &State,
+    found: &[VolumeRecord],
+    name: &StorageName,
+) -> Option<NodeName> {
+    let new = found.iter().find(|record| record.volume.name == *name && !record.spare);
+    if let Some(volume) = new.map(|record| &record.volume).or_else(|| state.volume(name)) {
+        return Some(state.node_name(volume.node));
+    }
+
+    // The name of a host path begins with its node.
+    let (node, _) = name.split_once(':')?;
+    node.parse().ok()
 }
 
 impl StorageChoice<'_> {
@@ -98,26 +135,12 @@ impl StorageChoice<'_> {
         }
     }
 
-    /// Returns the id that a volume of a manifest has or will have.
     pub(super) fn describe_volume(
         &self,
         document: &DeploymentDefinition,
         name: &StorageName,
     ) -> String {
-        if self.state.volume(name).is_none() {
-            let deployment = &document.deployment;
-            let mut paths =
-                document.services.values().flat_map(|(schedule, _)| schedule.relative_paths());
-            if let Some((_, path)) = paths.find(|(volume, _)| *volume == name) {
-                return format!("{deployment}/{path}");
-            }
-            if let Some((key, _)) =
-                document.volumes.iter().find(|(_, spec)| spec.engine_name == *name)
-            {
-                return format!("{deployment}/{key}");
-            }
-        }
-        self.state.describe_volume(name)
+        describe_volume(self.state, document, name)
     }
 
     /// Records the volumes with the wanted name that nodes have, and selects one of them.
@@ -145,7 +168,6 @@ impl StorageChoice<'_> {
         }
 
         if found.is_empty() {
-            self.mention_earlier_data(wanted);
             return self.check_absent(wanted);
         }
         let Some(chosen) = self.choose_node(wanted, &found)? else { return Ok(()) };
@@ -246,25 +268,6 @@ impl StorageChoice<'_> {
             spare,
             ..record
         });
-    }
-
-    /// Warns if a volume starts empty although the cluster has data of a namesake.
-    fn mention_earlier_data(&mut self, WantedVolume { name, id, .. }: &WantedVolume<'_>) {
-        if self.state.volume(name).is_some() || self.state.is_awaited_volume(name) {
-            return;
-        }
-
-        let copies = || self.state.copies().filter(|copy| copy.find_volume(id).is_some());
-        let hint = if copies().any(|copy| copy.role == CopyRole::Trash) {
-            format!("`jaco volume undelete {id}` brings it back from the trash")
-        } else if let Some(copy) = copies().find(|copy| copy.is_listed()) {
-            format!("`jaco volume restore {id} --copy {}` brings it back", copy.id)
-        } else if self.facts.backed_up.contains(id.as_str()) {
-            format!("`jaco volume restore {id}` brings its last backup back")
-        } else {
-            return;
-        };
-        self.warn(format!("{id} starts empty, although there is earlier data of that name"), hint);
     }
 
     /// Checks a volume that no node has reported.
@@ -427,16 +430,8 @@ impl StorageChoice<'_> {
         Ok(())
     }
 
-    /// Returns the node that a volume is on after this apply.
     pub(super) fn find_node(&self, name: &StorageName) -> Option<NodeName> {
-        let new = self.records.iter().find(|record| record.volume.name == *name && !record.spare);
-        if let Some(volume) = new.map(|record| &record.volume).or_else(|| self.state.volume(name)) {
-            return Some(self.state.node_name(volume.node));
-        }
-
-        // The name of a host path begins with its node.
-        let (node, _) = name.split_once(':')?;
-        node.parse().ok()
+        find_node(self.state, &self.records, name)
     }
 
     /// Warns if the placement of services excludes the node of their volume.

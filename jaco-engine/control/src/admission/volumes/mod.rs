@@ -1,4 +1,4 @@
-//! Chooses the storage of a manifest's mounts, and finds what an apply would do to data.
+//! Chooses the storage of a manifest's mounts, and finds what a revision would do to data.
 //!
 //! In: the storage that a manifest asks for, the state, and the inventories of the nodes. Out: bindings for the manifest,
 //! rows for the volumes that were found, warnings and hazards. `docs/design/volumes.md` has the rules.
@@ -7,24 +7,25 @@ mod access;
 pub(super) mod backup_choice;
 mod blockers;
 pub(super) mod commands;
+pub(super) mod comparison;
 pub(super) mod databases;
 mod delivery;
-mod hazards;
+pub(super) mod history;
 mod inventory;
 mod locate;
 mod mounts;
 mod named;
 pub(super) mod owners;
-mod protection;
 mod recovery;
 mod reinstate;
 pub(super) mod restore;
+pub(super) mod rollbacks;
+mod rules;
 mod stores;
 pub(super) mod transfer_options;
 pub(super) mod transfer_review;
 pub(super) mod transfers;
 pub(super) mod trash;
-pub(super) mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,8 +46,6 @@ use jaco_state::{
     seal::Keyring,
     state::{State, VolumeRecord},
 };
-
-use super::open_definition;
 
 /// The facts about an apply that neither the manifest nor the state has.
 #[derive(Debug, Default)]
@@ -117,14 +116,13 @@ impl<'a> StorageChoice<'a> {
         Ok(choice)
     }
 
-    /// Finds the nodes of the chosen volumes, and the hazards of the manifest that has them.
+    /// Finds the nodes of the chosen volumes, and checks their rules.
     ///
     /// # Errors
     /// `volume_not_found`, or `conflict` if the node of a service's data is ambiguous.
     pub(super) fn review(&mut self, document: &DeploymentDefinition) -> Result<(), ApiError> {
         self.locate_volumes(document)?;
-        self.find_hazards(document);
-        self.check_protection(document);
+        self.check_rules(document);
         self.check_failover(document);
         Ok(())
     }
@@ -186,28 +184,6 @@ impl<'a> StorageChoice<'a> {
             self.warnings.push(warning);
         }
     }
-}
-
-/// Returns the hazards of a rollback to a revision: another deployment may have taken its data since.
-pub(crate) fn find_rollback_hazards(
-    state: &State,
-    keyring: &Keyring,
-    deployment: &DeploymentName,
-    to: u64,
-) -> Vec<Diagnostic> {
-    let open = |revision| open_definition(state, keyring, deployment, revision).ok();
-    let Some(restored) = state.stored_revision(deployment, to).and_then(|r| open(r)) else {
-        return Vec::new();
-    };
-    let active = state.active_revision(deployment).and_then(|r| open(r));
-    let facts = StorageFacts::default();
-    let mut choice = StorageChoice::new((state, keyring), deployment, active.as_ref(), &facts);
-    choice.check_other_deployments(&restored);
-    choice.warnings.retain(|warning| Hazard::from_warning(warning).is_some());
-    for warning in &mut choice.warnings {
-        warning.hint = Some("apply a manifest that gives the service its own volume".to_owned());
-    }
-    choice.warnings
 }
 
 /// Joins names with commas. After the fifth, it only counts them.

@@ -206,7 +206,7 @@ impl<'a> StorageChoice<'a> {
         );
     }
 
-    /// Warns if a volume starts empty although Docker Compose has data for the same file under another project name.
+    /// Asks if a volume starts empty although Docker Compose has data for the same file under another project name.
     fn warn_about_other_project(&mut self, key: &VolumeName, chosen: &StorageName) {
         let project = &self.facts.compose_project;
         let unused =
@@ -219,13 +219,10 @@ impl<'a> StorageChoice<'a> {
                  project {project}",
                 self.deployment
             );
-            self.warn(
-                message,
-                format!(
-                    "to take it over, name the deployment {project}, \
-                     or give the volume `name: {name}`"
-                ),
+            let hint = format!(
+                "to take it over, name the deployment {project}, or give the volume `name: {name}`"
             );
+            self.report(Hazard::VolumeDetached.to_warning(message, hint));
         }
     }
 

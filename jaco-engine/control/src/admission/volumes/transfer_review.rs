@@ -166,14 +166,34 @@ impl TransferReview<'_> {
             return;
         }
 
+        let is_replaced = |volume: &VolumeRef| {
+            !self.state.is_disposable(volume)
+                && self.state.used_volume(&volume.name).is_some_and(|v| v.has_data())
+        };
         let mut replaced = self.transfer.volumes.clone();
-        replaced
-            .retain(|volume| self.state.used_volume(&volume.name).is_some_and(|v| v.has_data()));
-        if !replaced.is_empty() {
+        replaced.retain(is_replaced);
+        if let Some(owner) = replaced.first().map(|volume| volume.deployment.clone()) {
+            // One answer covers the undelete of a whole deployment, so the question names all of it.
+            let trash = self.state.copies().filter(|copy| copy.role == CopyRole::Trash);
+            let mut others = Vec::from_iter(trash.flat_map(|copy| &copy.volumes).cloned());
+            others.retain(|other| {
+                other.deployment == owner && is_replaced(other) && !replaced.contains(other)
+            });
+            others.sort_by(|a, b| a.id.cmp(&b.id));
+            others.dedup();
+
             let message = format!(
                 "the trash would replace the current data of {}",
                 VolumeRef::join(&replaced)
             );
+            let message = if others.is_empty() {
+                message
+            } else {
+                format!(
+                    "{message}, and also of {} if all of {owner} is undeleted",
+                    VolumeRef::join(&others)
+                )
+            };
             let hint = "the replaced data stays for a week".to_owned();
             self.warnings.push(Hazard::VolumeReplaced.to_warning(message, hint));
         }

@@ -1,12 +1,15 @@
-//! Authorizes the deletion of data without the trash.
+//! Authorizes the deletion of data without the trash, and refuses a trash that would not last.
 
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{CopyRole, DeploymentName, Node, Principal, Role, VolumeCopy, VolumeRef},
 };
-use jaco_state::{command::PurgeVolumes, state::State};
+use jaco_state::{
+    command::PurgeVolumes,
+    state::{State, VolumeRecord},
+};
 
-use super::{commands::find_changeable, owners::may_read_copy};
+use super::{Inventories, commands::find_changeable, owners::may_read_copy};
 use crate::admission::{VisibleDeployments, permit_change, permit_role};
 
 /// Lists the trash that a caller may see, the oldest first.
@@ -70,6 +73,41 @@ pub(crate) fn purge_volume(
         permit_purge(who, &purge.deployment)?;
     }
     Ok(purges)
+}
+
+/// Refuses a command that sends volumes to a trash that would not keep them for its week.
+///
+/// # Errors
+/// `conflict`.
+pub(crate) fn require_lasting_trash<'a>(
+    state: &State,
+    deleted: impl IntoIterator<Item = &'a VolumeRecord>,
+    inventories: &Inventories,
+) -> Result<(), ApiError> {
+    for record in deleted.into_iter().filter(|record| record.has_data()) {
+        let Some(inventory) = inventories.get(&record.volume.node) else { continue };
+        let Some(found) = inventory.volumes.get(&record.volume.name) else { continue };
+        let is_temporary = state.is_disposable(&state.volume_ref(record))
+            || state.preview(&record.volume.deployment).is_some();
+
+        if is_temporary {
+            continue;
+        }
+
+        let node = state.node_name(record.volume.node);
+        let (reason, remedy) = if found.is_out_of_reach {
+            (format!("{node} cannot reach its files"), "check the disk")
+        } else if inventory.is_out_of_space {
+            (format!("the disk of {node} is full"), "free some space")
+        } else {
+            continue;
+        };
+        let message =
+            format!("the trash cannot keep {}, because {reason}", state.volume_id(record));
+        let hint = format!("{remedy}, or pass `--purge` to delete the data for good");
+        return Err(ApiError::new(ErrorCode::Conflict, message).with("hint", hint));
+    }
+    Ok(())
 }
 
 fn refuse_shared(name: &str, trash: &VolumeCopy) -> ApiError {

@@ -12,11 +12,11 @@ use jaco_model::{
 };
 use jaco_state::{command::STORAGE_CHANGED, state::State};
 
-use super::{closed_ports, host_paths, jobs, revision};
+use super::{closed_ports, host_paths, jobs, revision, revisions::ReviewedCommand};
 use crate::{
     admission::{
-        self, AdmittedManifest, ImagePorts, RequestedManifest, RouteImage, StorageFacts,
-        TagMeaning, TagMeanings, VolumeQuery, repos::CommitApply,
+        self, AdmittedManifest, ImagePorts, RequestedManifest, RevisionCause, RouteImage,
+        StorageFacts, TagMeaning, TagMeanings, VolumeQuery, repos::CommitApply,
     },
     rpc::{
         Api, Membership,
@@ -30,7 +30,8 @@ use crate::{
 const MAX_ATTEMPTS: u32 = 4;
 
 /// The hazards that a caller accepts.
-pub(in crate::rpc) struct AllowedHazards(BTreeSet<Hazard>);
+#[derive(Default)]
+pub(crate) struct AllowedHazards(BTreeSet<Hazard>);
 
 impl AllowedHazards {
     pub(in crate::rpc) fn parse(names: &[String]) -> Result<Self, ApiError> {
@@ -139,6 +140,11 @@ async fn try_apply(
         commit: commit.cloned(),
         ..collect_facts(api, membership, who, &requested).await
     };
+    if !message.dry_run {
+        for command in requested.recall_directories(&state, &facts) {
+            membership.submit_as_system(command).await?;
+        }
+    }
     let state = membership.state.newest();
     if requested.creates_volumes(&state) {
         facts.backed_up = list_backed_up(api, &state, who, requested.deployment()).boxed().await;
@@ -149,15 +155,18 @@ async fn try_apply(
     }
     let mut admitted =
         requested.admit(&membership.state.newest(), who, &membership.keyring, &facts)?;
-    if !message.dry_run {
-        allowed.check(&admitted.warnings)?;
-    }
 
     let resolved = known.tags.clone();
     let (state, tags) = pin_images(api, membership, who, &mut admitted, resolved).boxed().await;
     if admitted.is_unattended() {
         refuse_missing_images(&admitted.warnings)?;
     }
+    let review = admitted.compare(&state, &membership.keyring, who, &facts, RevisionCause::Apply);
+    admitted.warnings.extend_from_slice(review.findings());
+    if !message.dry_run {
+        allowed.check(&admitted.warnings)?;
+    }
+
     let platforms = images::find_platforms(api, &state, &tags, admitted.built_images()).await;
     admitted.record_platforms(&state, &platforms)?;
     let paths = admitted.host_paths();
@@ -221,7 +230,9 @@ async fn try_apply(
     if commit.is_some() {
         membership.rehearse(who, command.clone(), api.clock.now())?;
     }
-    let outcome = membership.submit(who, &message.request_id, command).await?;
+    let outcome = ReviewedCommand::new(command, review)
+        .submit(membership, Some((who, &message.request_id)), (allowed, "apply it"))
+        .await?;
     (answer.revision, answer.changed) = revision(&outcome)?;
     if allowed.0.contains(&Hazard::JobInterrupted) {
         jobs::interrupt(membership, who, &deployment).await?;

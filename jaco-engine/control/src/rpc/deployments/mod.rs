@@ -6,26 +6,28 @@ pub(super) mod host_paths;
 mod jobs;
 pub(super) mod modes;
 pub(super) mod port_reports;
-mod writers;
+pub(super) mod revisions;
 
 use std::sync::Arc;
 
 use apply::AllowedHazards;
-use jaco_manifest::Diagnostic;
 use jaco_model::{
     convert::{convert_all, parse},
     error::{ApiError, ErrorCode},
-    model::{DeploymentName, Principal},
+    model::{DeploymentName, Hazard, Principal},
     pb::{self, deploy_server},
 };
 use jaco_state::{
-    command::{Command, Outcome, RollbackDeployment},
+    command::{Command, Outcome},
     state::{State, StoredRevision},
     summary,
 };
+use revisions::ReviewedCommand;
 use tonic::{Request, Response, Status};
 
-use super::{Api, Membership, routes::headers::HeaderView, transport::gate::caller};
+use super::{
+    Api, routes::headers::HeaderView, transport::gate::caller, volumes::inventories::require_trash,
+};
 use crate::admission;
 
 /// Changes and shows deployments.
@@ -52,14 +54,19 @@ impl deploy_server::Deploy for DeployService {
         let message = request.into_inner();
         let to = (message.to > 0).then_some(message.to);
         let command = admission::rollback(&state, &who, name(&message.deployment)?, to)?;
-        let hazards = find_hazards(&self.0, &membership, &state, &command).await;
-        AllowedHazards::parse(&message.allow)?.check(&hazards)?;
-        let mut warnings = data_warnings(&state, &command);
-        warnings.extend(hazards.into_iter().map(Into::into));
-        let lost_guards = admission::warn_about_restored_routes(&state, &command);
-        warnings.extend(lost_guards.into_iter().map(Into::into));
-        warnings.extend(admission::warn_about_outdated_routes(&state, &command).map(Into::into));
-        match membership.submit(&who, &message.request_id, command).await? {
+        let allowed = AllowedHazards::parse(&message.allow)?;
+        let mut warnings = admission::data_warnings(&state, &command);
+        warnings.extend(admission::warn_about_restored_routes(&state, &command));
+        warnings.extend(admission::warn_about_outdated_routes(&state, &command));
+
+        let reviewed =
+            ReviewedCommand::collect(&self.0, &state, Some(&who), command, false).await?;
+        warnings.extend_from_slice(reviewed.findings());
+        let warnings = convert_all(warnings);
+        match reviewed
+            .submit(&membership, Some((&who, &message.request_id)), (&allowed, "apply it"))
+            .await?
+        {
             Outcome::RolledBack { restored, number } => {
                 Ok(Response::new(pb::RollbackResponse { restored, revision: number, warnings }))
             }
@@ -75,6 +82,12 @@ impl deploy_server::Deploy for DeployService {
         let (membership, state) = self.0.state()?;
         let message = request.into_inner();
         let command = admission::delete(&state, &who, name(&message.deployment)?, message.volumes)?;
+        let own =
+            state.volume_records().filter(|record| record.volume.deployment == *message.deployment);
+        let deleted =
+            own.filter(|record| message.volumes && !record.volume.external && !record.adopted);
+        require_trash(&self.0, &state, deleted.map(|record| &**record).collect()).await?;
+
         match membership.submit(&who, &message.request_id, command).await? {
             Outcome::Deleted { volumes } => {
                 Ok(Response::new(pb::DeleteResponse { volumes: convert_all(volumes) }))
@@ -91,10 +104,19 @@ impl deploy_server::Deploy for DeployService {
         let message = request.into_inner();
         let deployment = name(&message.deployment)?;
         let (membership, state) = self.0.state()?;
-        let command = admission::scale(&state, &who, deployment.clone(), &message.replicas)?;
-        let hazards = find_hazards(&self.0, &membership, &state, &command).await;
-        AllowedHazards::parse(&message.allow)?.check_action("scale it", &hazards)?;
-        self.change(&who, &message.request_id, &deployment, command).await
+        let command = admission::scale(&state, &who, deployment, &message.replicas)?;
+        let allowed = AllowedHazards::parse(&message.allow)?;
+
+        let reviewed =
+            ReviewedCommand::collect(&self.0, &state, Some(&who), command, false).await?;
+        let warnings =
+            reviewed.findings().iter().filter(|found| Hazard::from_warning(found).is_none());
+        let warnings = warnings.cloned().map(Into::into).collect();
+        let outcome = reviewed
+            .submit(&membership, Some((&who, &message.request_id)), (&allowed, "scale it"))
+            .await?;
+        let (revision, changed) = revision(&outcome)?;
+        Ok(Response::new(pb::ChangeResponse { revision, changed, warnings }))
     }
 
     async fn restart(
@@ -202,7 +224,6 @@ impl DeployService {
         command: Command,
     ) -> Result<Response<pb::ChangeResponse>, Status> {
         let membership = self.0.membership()?;
-        let warnings = data_warnings(&membership.state.newest(), &command);
         let outcome = membership.submit(who, request_id, command).await?;
         let (revision, changed) = match outcome {
             Outcome::Done => {
@@ -211,30 +232,8 @@ impl DeployService {
             }
             other => revision(&other)?,
         };
-        Ok(Response::new(pb::ChangeResponse { revision, changed, warnings }))
+        Ok(Response::new(pb::ChangeResponse { revision, changed, warnings: Vec::new() }))
     }
-}
-
-/// Finds the hazards of a rollback or a scaling. Other commands have none here.
-pub(super) async fn find_hazards(
-    api: &Api,
-    membership: &Membership,
-    state: &State,
-    command: &Command,
-) -> Vec<Diagnostic> {
-    let mut hazards = match command {
-        Command::RollbackDeployment(RollbackDeployment { deployment, to: Some(to) }) => {
-            admission::find_rollback_hazards(state, &membership.keyring, deployment, *to)
-        }
-        Command::ScaleDeployment(_) => Vec::new(),
-        _ => return Vec::new(),
-    };
-    hazards.extend(writers::find_hazards(api, membership, state, command).await);
-    hazards
-}
-
-fn data_warnings(state: &State, command: &Command) -> Vec<pb::Diagnostic> {
-    admission::data_warnings(state, command).into_iter().map(Into::into).collect()
 }
 
 fn name(text: &str) -> Result<DeploymentName, ApiError> {

@@ -25,7 +25,7 @@ use crate::{
         updates::{admit_update, permit_update},
     },
     rpc::{
-        Api, Membership, deployments, nodes,
+        Api, Membership, ReviewedCommand, nodes,
         status::outdated,
         tasks, updates,
         volumes::{inventories, protection::choose_drilled, transfers::TransferService},
@@ -84,9 +84,14 @@ impl<'a> DryRun<'a> {
         let mut warnings = Vec::new();
         for command in self.admit(action, &mut warnings).boxed().await? {
             warnings.extend(admission::data_warnings(&self.state, &command));
-            let hazards =
-                deployments::find_hazards(self.api, &self.membership, &self.state, &command);
-            warnings.extend(hazards.boxed().await);
+            let reviewed = ReviewedCommand::collect(
+                self.api,
+                &self.state,
+                Some(self.who),
+                command.clone(),
+                false,
+            );
+            warnings.extend_from_slice(reviewed.boxed().await?.findings());
             self.membership.rehearse(self.who, command, self.api.clock.now())?;
         }
         Ok(warnings)
@@ -126,8 +131,7 @@ impl<'a> DryRun<'a> {
                 admission::rollback(state, who, deployment.clone(), Some(*revision))?
             }
             Action::RollbackWithData { deployment, revision } => {
-                let plan =
-                    updates::plan_rollback(self.api, who, deployment, *revision).boxed().await?;
+                let plan = updates::plan_rollback(self.api, who, deployment, *revision)?;
                 warnings.extend_from_slice(&plan.warnings);
                 plan.to_command(deployment)
             }

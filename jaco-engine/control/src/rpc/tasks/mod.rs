@@ -167,6 +167,8 @@ async fn admit_manifest(
         ..collect_facts(api, membership, who, &requested).await
     };
     let mut admitted = requested.admit(&state, who, keyring, &facts)?;
+    let review = admitted.compare(&state, keyring, who, &facts, admission::RevisionCause::Task);
+    admitted.warnings.extend_from_slice(review.findings());
     allowed.check(&admitted.warnings)?;
     // No tag is looked up, so a task gets the same build as the deployed services.
     let active = state.active_revision(&request.deployment);

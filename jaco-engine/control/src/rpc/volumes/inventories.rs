@@ -1,15 +1,16 @@
 //! Asks the nodes which volumes they have.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::Node,
     pb::{self, relay_client::RelayClient},
 };
+use jaco_state::state::{State, VolumeRecord};
 
 use crate::{
-    admission::{Inventories, NodeInventory, VolumeQuery},
+    admission::{Inventories, NodeInventory, VolumeQuery, require_lasting_trash},
     rpc::{
         Api, Membership,
         nodes::ask::{ask_all, with_time_limit},
@@ -32,6 +33,30 @@ pub(in crate::rpc) async fn ask_nodes(
     let asked =
         ask_all(&nodes, ANSWER_TIMEOUT, "volumes", |node| ask(api, membership, node, query));
     asked.await.answers.into_iter().map(|(node, inventory)| (node.id, inventory)).collect()
+}
+
+/// Asks the nodes of volumes that are to be deleted whether their trash would last.
+///
+/// # Errors
+/// `conflict`.
+pub(in crate::rpc) async fn require_trash(
+    api: &Api,
+    state: &State,
+    mut deleted: Vec<&VolumeRecord>,
+) -> Result<(), ApiError> {
+    deleted.retain(|record| !record.volume.removing);
+    let has_volume = |node: &&Arc<Node>| deleted.iter().any(|record| record.volume.node == node.id);
+    let nodes = Vec::from_iter(
+        state.nodes().filter(has_volume).filter(|node| node.condition.holds_replicas()).cloned(),
+    );
+
+    let (membership, query) = (api.membership()?, VolumeQuery::default());
+    let asked =
+        ask_all(&nodes, ANSWER_TIMEOUT, "volumes", |node| ask(api, &membership, node, &query))
+            .await;
+    let inventories =
+        asked.answers.into_iter().map(|(node, inventory)| (node.id, inventory)).collect();
+    require_lasting_trash(state, deleted, &inventories)
 }
 
 /// Returns the inventory of one node.

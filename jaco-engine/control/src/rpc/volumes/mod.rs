@@ -84,7 +84,11 @@ impl resources_server::Resources for ResourceService {
                 let removal = admission::remove_copy(&state, &who, &name, node.as_deref(), cause)?;
                 membership.submit(&who, &request_id, removal.ok_or(error)?).await?;
             }
-            commands => submit_for_nodes(&membership, &who, &request_id, commands?).await?,
+            commands => {
+                let deleted = admission::find_changeable(&state, &who, &name, node.as_deref())?;
+                inventories::require_trash(&self.0, &state, deleted).await?;
+                submit_for_nodes(&membership, &who, &request_id, commands?).await?;
+            }
         }
         Ok(Response::new(pb::RemoveVolumeResponse {}))
     }

@@ -1,6 +1,6 @@
 //! Lists the volumes of this node for the cluster.
 
-use std::{fs, path::Path, sync::Arc};
+use std::{collections::BTreeMap, fs, io, path::Path, sync::Arc};
 
 use futures::future::join_all;
 use jaco_control::{
@@ -8,12 +8,19 @@ use jaco_control::{
     contents::ContentStore,
     rpc::{Membership, VolumeData},
 };
-use jaco_model::model::{DeploymentName, FILE_VOLUME_PREFIX, StorageName};
+use jaco_model::model::{
+    COPIES_VOLUME_PREFIX, DeploymentName, FILE_VOLUME_PREFIX, Lineage, StorageName,
+};
 use jaco_runtime::{
-    container::{ContainerMounts, ContainerRuntime, EngineVolume, Labels, RuntimeError, label},
+    container::{
+        ContainerMounts, ContainerRuntime, DiskSpace, EngineVolume, Labels, RuntimeError,
+        identify_directory, label,
+    },
     reconcile::VolumeFiles,
 };
-use jaco_state::state::{State, is_host_path};
+use jaco_state::state::{DataHistory, State, VolumeRecord, is_host_path};
+
+use crate::node::transfers::mark_file::{Mark, locate_directory_mark};
 
 /// The label with the project of a container or a volume of Docker Compose.
 const COMPOSE_PROJECT: &str = "com.docker.compose.project";
@@ -35,6 +42,14 @@ fn has_database_files(volume: &Path) -> bool {
     is_database(volume) || children.any(|child| is_database(&child.path()))
 }
 
+/// Returns whether a directory has more than a new file system or a fresh checkout would have.
+pub(in crate::node) fn has_files(directory: &str) -> io::Result<bool> {
+    let is_placeholder =
+        |name: &str| name.starts_with('.') || name.starts_with("README") || name == "lost+found";
+    let mut entries = fs::read_dir(directory)?.flatten();
+    Ok(entries.any(|entry| !is_placeholder(&entry.file_name().to_string_lossy())))
+}
+
 /// The volumes of a member.
 pub(crate) struct NodeVolumes {
     pub(crate) membership: Arc<Membership>,
@@ -54,10 +69,16 @@ impl NodeVolumes {
         let state = self.membership.state.newest();
         let mut inventory = NodeInventory::default();
         inventory.mounts_subpaths = self.runtime.mounts_subpaths();
+        let disk = self.runtime.volume_disk().await.ok().flatten();
+        inventory.is_out_of_space = disk.is_some_and(DiskSpace::is_exhausted);
 
         let is_recorded =
             |name: &str| state.volume_record(&name.into(), self.membership.id).is_some();
-        for volume in self.runtime.volumes().await? {
+        let volumes = self.runtime.volumes().await?;
+        if let Some(deployment) = &query.deployment {
+            inventory.left_directories = self.list_left_directories(&state, deployment, &volumes);
+        }
+        for volume in volumes {
             if is_recorded(&volume.name) || !has_random_name(&volume.name) {
                 let found = self.describe(&state, &volume, query.deployment.as_ref()).await;
                 inventory.volumes.insert(volume.name.into(), found);
@@ -73,7 +94,12 @@ impl NodeVolumes {
             if let Some(found) = inventory.volumes.remove(location.as_str()) {
                 inventory.volumes.insert(volume.name.clone(), found);
             } else if location.starts_with('/') && self.runtime.has_host_path(&location).await? {
-                inventory.volumes.insert(volume.name.clone(), FoundVolume::default());
+                let record = state.volume_record(&volume.name, volume.node);
+                let is_other_data = record.is_some_and(|record| is_other_data(record, None));
+                inventory.volumes.insert(
+                    volume.name.clone(),
+                    FoundVolume { is_other_data, ..FoundVolume::default() },
+                );
             }
         }
 
@@ -90,6 +116,37 @@ impl NodeVolumes {
         Ok(inventory)
     }
 
+    /// Lists the directories that have lost their rows with a deployment's volumes, and still have files.
+    fn list_left_directories(
+        &self,
+        state: &State,
+        deployment: &DeploymentName,
+        volumes: &[EngineVolume],
+    ) -> BTreeMap<StorageName, Lineage> {
+        let store = volumes.iter().find(|volume| {
+            volume.name == format!("{COPIES_VOLUME_PREFIX}{}", self.membership.cluster)
+        });
+        let Some(store) = store.and_then(|store| store.path.as_ref()) else {
+            return BTreeMap::new();
+        };
+
+        let left = state.data_histories().filter(|history| {
+            history.volume.deployment == *deployment
+                && history.node == self.membership.name
+                && history.location.starts_with('/')
+                && !history.is_forgotten
+                && state.volume(&history.volume.name).is_none()
+                && state.find_last_history(&history.volume.name) == Some(history)
+                && has_files(&history.location).unwrap_or_default()
+        });
+        let describe = |history: &DataHistory| {
+            let mark = Mark::read(&locate_directory_mark(store, &history.volume.name)).ok()??;
+            (mark.lineage.id == history.lineage)
+                .then(|| (history.volume.name.clone(), mark.lineage))
+        };
+        left.filter_map(describe).collect()
+    }
+
     /// Describes a volume. Looks into it if it holds a sent file or directory of the `applied`
     /// deployment.
     async fn describe(
@@ -98,18 +155,22 @@ impl NodeVolumes {
         volume: &EngineVolume,
         applied: Option<&DeploymentName>,
     ) -> FoundVolume {
+        let mut own =
+            state.volume_records().filter(|record| record.volume.node == self.membership.id);
+        let located = own.find(|record| record.location() == volume.name);
         let mut found = FoundVolume {
             creator: self.identify_creator(&volume.labels),
             driver: volume.driver.clone(),
             options: volume.options.clone(),
-            is_other_data: self.is_other_data(state, volume),
+            is_other_data: located.is_some_and(|record| is_other_data(record, Some(volume))),
+            is_out_of_reach: volume.is_out_of_reach,
             ..FoundVolume::default()
         };
         let Some(deployment) = applied else { return found };
         let name = &StorageName::from(volume.name.as_str());
 
         let record = state.volume_record(name, self.membership.id);
-        if record.is_none_or(|record| record.spare)
+        if record.is_none_or(|record| record.spare || record.volume.deployment == *deployment)
             && let Some(path) = &volume.path
             && let Ok(mut entries) = tokio::fs::read_dir(path).await
         {
@@ -129,16 +190,6 @@ impl NodeVolumes {
             found.is_unwritten = self.is_unwritten(state, deployment, name).await;
         }
         found
-    }
-
-    /// Returns whether a volume lacks the lineage that was marked on it. An unreadable mark keeps
-    /// containers from starting, so it counts as lacking.
-    fn is_other_data(&self, state: &State, volume: &EngineVolume) -> bool {
-        let mut marked = state
-            .volume_records()
-            .filter(|record| record.volume.node == self.membership.id && record.is_marked);
-        let record = marked.find(|record| record.location() == volume.name);
-        record.is_some_and(|record| volume.lacks_lineage(&record.data_lineage().id).unwrap_or(true))
     }
 
     fn identify_creator(&self, labels: &Labels) -> VolumeCreator {
@@ -207,6 +258,17 @@ impl NodeVolumes {
     fn is_own(&self, labels: &Labels) -> bool {
         labels.get(label::CLUSTER) == Some(&self.membership.cluster.to_string())
     }
+}
+
+/// Returns whether storage lacks the mark or the identity that its row has. An unreadable mark
+/// keeps containers from starting, so it counts as lacking.
+pub(in crate::node) fn is_other_data(record: &VolumeRecord, volume: Option<&EngineVolume>) -> bool {
+    if let Some(expected) = &record.directory {
+        return identify_directory(&expected.path).ok().as_ref() != Some(expected);
+    }
+    let lacks_mark =
+        |volume: &EngineVolume| volume.lacks_lineage(&record.data_lineage().id).unwrap_or(true);
+    record.is_marked && volume.is_some_and(lacks_mark)
 }
 
 /// Returns whether the engine has chosen the name of a volume.

@@ -22,6 +22,7 @@ use jaco_state::{
 use tokio::sync::watch;
 
 use super::inventory::{NodeVolumes, has_random_name};
+use crate::node::transfers::mark_file::Mark;
 
 /// Time between two checks for writes to sent files, and between two attempts to remove a volume.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -40,13 +41,16 @@ impl NodeVolumes {
 
         let mut states = self.membership.state.subscribe();
         let mut backoff = Backoff::new(CHECK_INTERVAL, MAX_RETRY_DELAY);
-        let mut is_compared = false;
+        let mut compared_at = None;
         let mut files = BTreeMap::new();
         loop {
             let state = states.newest();
             let assignment = assignments.borrow_and_update().clone();
-            if !is_compared {
-                is_compared = self.compare_records(&state).await;
+            // A disk that returns changes the node's condition, or restarts its engine.
+            let since = state.node(self.membership.id).map(|node| node.condition_since);
+            let is_compared = compared_at == Some(since) || self.compare_records(&state).await;
+            if is_compared {
+                compared_at = Some(since);
             }
             self.record_written_files(&state, assignment.as_deref(), &mut files).await;
             let is_removed = self.remove_adopted(&state).await;
@@ -95,7 +99,8 @@ impl NodeVolumes {
                     confirmed.insert(name.clone(), adopted);
                 }
                 (None, VolumeCreator::Cluster(deployment))
-                    if is_inventory && self.may_hold_data(state, name).await =>
+                    if (is_inventory || self.has_returned(name).await)
+                        && self.may_hold_data(state, name).await =>
                 {
                     found.push(self.create_record(name, deployment));
                 }
@@ -111,6 +116,24 @@ impl NodeVolumes {
         }
         let record = RecordVolumes { node, found, confirmed, is_inventory };
         self.submit(Command::RecordVolumes(record)).await
+    }
+
+    /// Returns whether a volume without a row has data that the cluster has known, and that nobody
+    /// has told it to forget. Its disk must have been away when its row was removed.
+    async fn has_returned(&self, name: &StorageName) -> bool {
+        let volumes = self.runtime.volumes().await.unwrap_or_default();
+        let file = volumes
+            .into_iter()
+            .find(|volume| volume.name == name.as_str())
+            .and_then(|volume| volume.lineage_file);
+        let Some(Ok(Some(mark))) = file.as_deref().map(Mark::read) else { return false };
+
+        let state = self.membership.state.newest();
+        let is_moving = state.transfers().any(|transfer| {
+            !transfer.has_ended() && transfer.all_volumes().any(|volume| volume.name == *name)
+        });
+        let history = state.data_history(&mark.lineage);
+        !is_moving && history.is_some_and(|history| !history.is_forgotten)
     }
 
     /// Returns records for the existing host paths that deployments have pinned to this node, and

@@ -94,6 +94,13 @@ pub(super) fn assign_volumes(
             assigned.lineages.insert(record.location(), record.data_lineage().id);
         }
     }
+    // A volume that is bound to a directory may be created again, but not its directory.
+    let mounted =
+        schedule.volumes.iter().filter_map(|name| state.volume_record(name, replica.node));
+    for record in mounted.filter(is_required) {
+        let identity = record.directory.clone();
+        assigned.identities.extend(identity.map(|known| (state.volume_id(record).into(), known)));
+    }
     let written =
         state.data_written_by(replica).filter_map(|name| state.volume_record(name, replica.node));
     let replaced = written

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
-        AuditKind, Deployment, DeploymentName, DeploymentPhase, FILE_VOLUME_PREFIX, Replica,
-        RevisionOrigin, StorageName, Volume,
+        AuditKind, Deployment, DeploymentName, DeploymentPhase, FILE_VOLUME_PREFIX, Identity,
+        Replica, RevisionOrigin, StorageName, Volume,
     },
     pb,
 };
@@ -14,10 +14,11 @@ use jaco_model::{
 use super::{
     Outcome, content,
     rejection::Rejection,
-    volumes::{leftovers, records::name_volumes, removal::user_in, trash},
+    volumes::{leftovers, owners, records::name_volumes, removal::user_in, trash},
 };
 use crate::state::{
-    RevisionContent, Rules, State, StoredRevision, Transaction, VolumeRecord, payload, row::Row,
+    RestoreCheck, RevisionContent, Rules, State, StoredRevision, Transaction, VolumeRecord,
+    payload, row::Row,
 };
 
 /// Deletes a deployment.
@@ -93,6 +94,16 @@ fn has_come_later(state: &State, volume: &Volume) -> bool {
     let is_disposable = is_of_replica || state.preview(&volume.deployment).is_some();
 
     state.follows(Rules::V0_1_3) && !is_named && !is_disposable
+}
+
+/// Returns the check of a volume that the end of a preview must leave alone, because it may have
+/// other data than the preview's, and no person has named it.
+fn find_unnamed_check(state: &State, volume: &Volume) -> Option<RestoreCheck> {
+    let record = state.volume_record(&volume.name, volume.node)?;
+    let is_named = record.disposal.deleted_by.as_ref().is_some_and(|by| *by != Identity::system());
+    let is_of_preview = state.preview(&volume.deployment).is_some() && !volume.removing;
+    (is_of_preview && !is_named && record.has_data() && !state.is_expendable(record))
+        .then_some(record.check)
 }
 
 /// Returns whether all members can remove the volumes of a deleted deployment.
@@ -222,7 +233,14 @@ pub(super) fn finish(tx: &mut Transaction<'_>, name: &DeploymentName) {
             if is_adopted(tx.view(), &volume) || has_come_later(tx.view(), &volume) {
                 continue;
             }
-            waits = true;
+            match find_unnamed_check(tx.view(), &volume) {
+                Some(RestoreCheck::Due) => {
+                    waits = true;
+                    continue;
+                }
+                Some(_) => continue,
+                None => waits = true,
+            }
             if !volume.removing {
                 trash::begin_removal(tx, &volume);
             }
@@ -231,7 +249,9 @@ pub(super) fn finish(tx: &mut Transaction<'_>, name: &DeploymentName) {
             return;
         }
     }
+    super::updates::safety_point::outlive_deployment(tx, name);
     tx.remove_deployment(name);
+    owners::settle_owners(tx, name);
 }
 
 impl Row for DeleteDeployment {

@@ -179,6 +179,10 @@ fn commands() -> Vec<Command> {
             safety_point: Some(crate::command::SafetyRequest::Implied),
             preview: jaco_model::model::PreviewSpec::new(name("shop"), "pr-1", Span::secs(9)).ok(),
             apply: stack.clone(),
+            earlier: vec![crate::command::EarlierVersion {
+                apply: stack.clone(),
+                copies: vec!["c1".into()],
+            }],
             volumes: vec![record.clone()],
             aliases: [("shop_data".into(), "pgdata".into())].into(),
             basis: Digest::of(b"basis"),
@@ -224,6 +228,14 @@ fn commands() -> Vec<Command> {
                 expected: "a".into(),
                 mark: record.lineage.clone(),
                 condition: crate::state::StorageCondition::Uncopyable,
+                directory: Some(jaco_model::model::DirectoryIdentity {
+                    path: "/srv/data".to_owned(),
+                    inode: 2,
+                    created_at: Some(7),
+                }),
+                history: Some(Box::new(crate::testing::builders::data_history())),
+                is_recovered: true,
+                is_ahead: true,
             }],
         }),
         Command::ReportStore(crate::command::ReportStore {

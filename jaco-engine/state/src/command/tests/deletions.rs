@@ -3,17 +3,18 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use jaco_model::model::{
-    Availability, CopyRole, DeletionCause, NodeId, Timestamp, TransferPhase, VolumeCopy, VolumeRef,
+    Availability, ClusterProblem, CopyRole, DeletionCause, NodeId, ProblemSubject, Span, Timestamp,
+    TransferPhase, VolumeCopy, VolumeRef,
 };
 
 use crate::{
     assignment::{trash_to_fill, volumes_to_remove},
     command::{
-        Command, DeleteDeployment, Outcome, RecordTrash, RecordVolumes, RemoveCopy, ReportStore,
-        delete::has_left_volumes,
+        Command, DeleteDeployment, Outcome, ProblemChange, RecordTrash, RecordVolumes, RemoveCopy,
+        ReportStore, UpdateMonitoring, delete::has_left_volumes,
     },
     scheduler::transfers::{find_oldest_trash, plan_upkeep},
-    state::{RestoreOperation, TransferOperation, VolumeRecord},
+    state::{OpenProblem, RestoreOperation, TransferOperation, VolumeRecord},
     testing::{
         rows::{SOURCE, VolumeRows},
         world::{World, name, stateful},
@@ -21,6 +22,16 @@ use crate::{
 };
 
 const VOLUME: &str = "jaco_shop_data";
+
+/// Records that the disk of `a` has been a problem for a minute.
+fn report_full_disk(world: &mut World) {
+    let mut problem = ClusterProblem::default();
+    problem.id = ProblemSubject::Disk(name("a")).to_string();
+    problem.since = world.now();
+    let record = ProblemChange::Record(OpenProblem { problem, origin: None });
+    world.command(UpdateMonitoring::Track(vec![record]).into());
+    world.pass_time(Span::secs(60));
+}
 
 fn add_copy(world: &mut World, id: &str, role: CopyRole, node: &str, expiry: Option<Timestamp>) {
     let volume =
@@ -78,6 +89,7 @@ fn a_node_that_has_decided_on_an_older_state_cannot_delete_a_last_copy() {
         (Trash, past, OutOfSpace, None),
     ] {
         let mut world = World::new(&["a"]);
+        report_full_disk(&mut world);
         add_copy(&mut world, "old", role, "a", expiry);
         world.command(Command::RemoveCopy(RemoveCopy::new("old".into(), cause)));
 
@@ -93,7 +105,11 @@ fn a_full_disk_costs_only_its_own_oldest_trash_and_one_at_a_time() {
     add_copy(&mut world, "elsewhere", CopyRole::Trash, "b", Some(Timestamp(2)));
     add_copy(&mut world, "older", CopyRole::Trash, "a", Some(Timestamp(3)));
     add_copy(&mut world, "newer", CopyRole::Trash, "a", Some(Timestamp(4)));
-    let find = |world: &World| find_oldest_trash(world.state(), &name("a")).map(|c| c.id.clone());
+    let find = |world: &World| {
+        find_oldest_trash(world.state(), &name("a"), world.now()).map(|c| c.id.clone())
+    };
+    assert_eq!(find(&world), None, "nobody has been told");
+    report_full_disk(&mut world);
     assert_eq!(find(&world).unwrap(), "older");
 
     let removal = RemoveCopy::new("older".into(), DeletionCause::OutOfSpace);

@@ -3,6 +3,8 @@
 //! The undone version stops first, and no replica starts until all data is back. Neither version
 //! therefore sees the data of the other.
 
+use std::sync::Arc;
+
 use jaco_model::model::{
     DeploymentName, DeploymentPhase, Intent, Mode, NodeStatus, Replica, VolumeRef,
 };
@@ -10,8 +12,9 @@ use jaco_model::model::{
 use super::{open_rollout, withdraw_replica};
 use crate::{
     command::{
-        Outcome, RollbackDeployment, StartTransfer, content, generation, rejection::Rejection,
-        volumes::leftovers,
+        Outcome, RollbackDeployment, StartTransfer, content, generation,
+        rejection::Rejection,
+        volumes::{leftovers, trash},
     },
     state::{OpenDataRollback, State, Transaction, Transfer},
 };
@@ -46,9 +49,17 @@ pub(super) fn begin(
         return Err(Rejection::conflict("the safety point has changed"));
     }
 
+    let added = tx.view().list_added_volumes(name, point);
+    let movable = added.into_iter().filter(|record| record.can_be_set_aside());
+    let added = Vec::from_iter(movable.map(|record| Arc::clone(&record.volume)));
+
     let outcome = RollbackDeployment { deployment: name.clone(), to: Some(revision) }.apply(tx)?;
     let row = content::find_deployment(tx.view(), name)?;
     tx.edit_updates(name, |record| record.restored_as = row.revision);
+    for volume in added {
+        trash::note_deleter(tx, &volume);
+        trash::set_aside(tx, &volume);
+    }
     if transfers.is_empty() {
         // Without data, an ordinary rollout does the rest without an outage.
         tx.edit_updates(name, |record| record.points.retain(|point| point.revision != revision));

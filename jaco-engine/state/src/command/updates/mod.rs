@@ -174,6 +174,12 @@ fn start(
         record.rejected.retain(|old| builds.values().all(|new| new.digest != old.digest));
     });
 
+    tx.edit_histories(|history| {
+        if history.volume.deployment == *name {
+            history.rejected.retain(|old| builds.values().all(|new| new.digest != *old));
+        }
+    });
+
     let images = builds.iter().map(|(service, build)| format!("{service}={}", build.digest));
     let facts = [
         ("deployment", name.to_string()),
@@ -287,7 +293,11 @@ fn open_rollout(tx: &mut Transaction<'_>, row: &Deployment, from: u64) {
 
 /// Takes a replica of an undone version out of service immediately, instead of step by step. With
 /// `in_place`, it gets the current version of its service if it can.
-fn withdraw_replica(tx: &mut Transaction<'_>, replica: &Replica, in_place: bool) {
+pub(in crate::command) fn withdraw_replica(
+    tx: &mut Transaction<'_>,
+    replica: &Replica,
+    in_place: bool,
+) {
     // A sidecar may just have followed its main replica.
     if tx.view().replica(&replica.id).is_none_or(|row| **row != *replica) {
         return;

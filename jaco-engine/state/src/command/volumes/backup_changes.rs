@@ -48,6 +48,11 @@ impl RecordBackupChange {
             {
                 tx.update_backup_status(&status.volume, |status| self.fall_back(&state, status));
             }
+            if self.change == BackupChange::Remove {
+                tx.edit_history(&self.backup.lineages.of(&volume.name), |history| {
+                    history.backup.iter_mut().for_each(|status| self.fall_back(&state, status));
+                });
+            }
         }
         Ok(Outcome::Done)
     }

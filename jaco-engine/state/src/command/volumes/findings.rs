@@ -3,19 +3,25 @@
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
-        AuditType, CopyId, CopyRole, Digest, Lineage, NodeId, NodeName, StorageName,
-        VolumeBackupStatus, VolumeCopy, VolumeRef,
+        AuditType, CopyId, CopyRole, DeploymentName, Digest, DirectoryIdentity, Intent, Lineage,
+        NodeId, NodeName, StorageName, VolumeBackupStatus, VolumeCopy, VolumeRef,
     },
     pb,
 };
 
 use super::{
     leftovers::{FormerData, detach_standing_copies},
+    owners,
     records::{check_node, select},
+    trash,
 };
 use crate::{
-    command::{Outcome, rejection::Rejection},
-    state::{StorageCondition, Transaction, VolumeRecord, payload, row::Row},
+    assignment::depend::has_started,
+    command::{Outcome, delete, rejection::Rejection, updates},
+    state::{
+        DataHistory, RestoreCheck, Rules, StorageCondition, Transaction, VolumeRecord, payload,
+        row::{Row, optional},
+    },
 };
 
 /// Records what a node has found on the disks of its volumes.
@@ -38,6 +44,61 @@ pub struct VolumeFinding {
     pub mark: Option<Lineage>,
     /// The state of the storage.
     pub condition: StorageCondition,
+    /// The directory of the host that has the data, if the row is to have it.
+    pub directory: Option<DirectoryIdentity>,
+    /// The new history of the data. It has the position of the history that it replaces.
+    pub history: Option<Box<DataHistory>>,
+    /// True if that history comes from the disk, which knows more than the state.
+    pub is_recovered: bool,
+    /// True if the active revision does not fit that history.
+    pub is_ahead: bool,
+}
+
+impl VolumeFinding {
+    /// Returns the finding that a volume has its recorded data.
+    #[must_use]
+    pub fn new(record: &VolumeRecord) -> Self {
+        Self {
+            name: record.volume.name.clone(),
+            expected: record.data_lineage().id,
+            mark: None,
+            condition: StorageCondition::Present,
+            directory: None,
+            history: None,
+            is_recovered: false,
+            is_ahead: false,
+        }
+    }
+
+    /// Returns a row with what has been found.
+    #[must_use]
+    pub fn revise(&self, old: &VolumeRecord) -> VolumeRecord {
+        let mut record = VolumeRecord { condition: self.condition, ..old.clone() };
+        if let Some(mark) = &self.mark {
+            record.lineage = Some(mark.clone());
+            // The mark of a directory is not beside it, and its identity proves the data instead.
+            record.is_marked = self.directory.is_none();
+        }
+        record.directory = self.directory.clone().or(record.directory);
+
+        if self.is_ahead {
+            record.check = RestoreCheck::Ahead;
+        } else if record.check == RestoreCheck::Due && self.condition != StorageCondition::Missing {
+            record.check = RestoreCheck::Passed;
+        }
+        record
+    }
+
+    fn record_history(&self, tx: &mut Transaction<'_>, record: &VolumeRecord, position: u64) {
+        // Otherwise, the node has not seen the last change, and looks again.
+        let Some(history) = self.history.as_deref().filter(|new| new.position == position) else {
+            return;
+        };
+        tx.put_history(history.clone());
+        if self.is_recovered {
+            tx.strengthen_protection(&record.volume.deployment, &self.name, &history.policy);
+        }
+    }
 }
 
 /// Records what a node has done and found in the directory of its copies.
@@ -64,20 +125,75 @@ impl ExamineVolumes {
                 continue;
             }
 
-            let mut record =
-                VolumeRecord { condition: finding.condition, ..VolumeRecord::clone(old) };
-            if let Some(mark) = &finding.mark {
-                record.lineage = Some(mark.clone());
-                record.is_marked = true;
-            }
+            let was_due = old.check == RestoreCheck::Due;
+            let record = finding.revise(old);
+            let known = tx.view().data_history(&record.data_lineage());
+            let position = known.map_or(0, |history| history.position);
             tx.put_volume_record(record.clone());
+            finding.record_history(tx, &record, position);
 
             if record.data_lineage().id != finding.expected {
                 detach_standing_copies(tx, &finding.name, FormerData::OutOfReach);
             }
-            resume_if_returned(tx, record);
+            owners::pass_on(tx, &record);
+            set_aside_if_replaced(tx, &record);
+            if was_due {
+                delete::finish(tx, &record.volume.deployment);
+            }
+            if let Some(current) = tx.view().volume_record(&finding.name, self.node) {
+                resume_if_returned(tx, VolumeRecord::clone(current));
+            }
         }
         Ok(Outcome::Done)
+    }
+}
+
+/// Keeps the services of a restored cluster from their volumes until their nodes have looked at them.
+pub(crate) fn require_checks(tx: &mut Transaction<'_>) {
+    let state = tx.view().clone();
+    for record in state.volume_records().filter(|row| row.is_marked || row.directory.is_some()) {
+        let check = record.check.max(RestoreCheck::Due);
+        tx.put_volume_record(VolumeRecord { check, ..VolumeRecord::clone(record) });
+    }
+}
+
+/// Lets a deployment start on data that is ahead, because a revision has passed the comparison with it.
+pub(in crate::command) fn accept_newer_data(tx: &mut Transaction<'_>, name: &DeploymentName) {
+    let state = tx.view().clone();
+    if state.find_volume_ahead(name).is_none() {
+        return;
+    }
+
+    while let Some(record) = tx.view().find_volume_ahead(name).cloned() {
+        tx.put_volume_record(VolumeRecord { check: RestoreCheck::Passed, ..record });
+    }
+    // The replicas that have waited must not start with the version that did not fit.
+    let waiting = state.replicas_of(name).filter(|replica| replica.intent == Intent::Run);
+    for replica in waiting.filter(|replica| !has_started(replica) && !state.is_current(replica)) {
+        updates::withdraw_replica(tx, replica, true);
+    }
+}
+
+/// Turns a spare into a diverged copy if its data was replaced while its disk was away. It would
+/// otherwise keep the volume from ever returning to that node.
+fn set_aside_if_replaced(tx: &mut Transaction<'_>, spare: &VolumeRecord) {
+    let state = tx.view();
+    let name = &spare.volume.name;
+    let Some(used) = state.used_volume(name).filter(|used| used.has_data()) else { return };
+    let [own, current] = [spare, used].map(VolumeRecord::data_lineage);
+
+    // A host that joins brings spares, among which an operator chooses.
+    let was_member =
+        state.node(spare.volume.node).is_some_and(|node| node.joined_at < current.began_at);
+    let is_replaced = own.id != current.id && state.continues_lineage(name, &current, &own);
+    let is_own = spare.may_retire() && spare.is_marked && spare.has_data();
+    if state.follows(Rules::V0_1_4)
+        && was_member
+        && is_replaced
+        && is_own
+        && !state.is_in_transit(spare)
+    {
+        trash::set_aside(tx, &spare.volume);
     }
 }
 
@@ -227,6 +343,10 @@ impl Row for ExamineVolumes {
             expected: finding.expected.clone(),
             mark: finding.mark.clone().map(Into::into),
             condition: finding.condition.write(),
+            directory: finding.directory.as_ref().map(Row::write),
+            history: finding.history.as_deref().map(Row::write),
+            recovered: finding.is_recovered,
+            ahead: finding.is_ahead,
         });
         pb::ExamineVolumes { node: self.node.0, findings: findings.collect() }
     }
@@ -238,6 +358,10 @@ impl Row for ExamineVolumes {
                 expected: finding.expected,
                 mark: finding.mark.map(TryInto::try_into).transpose()?,
                 condition: Row::read(finding.condition)?,
+                directory: optional(finding.directory)?,
+                history: optional(finding.history)?.map(Box::new),
+                is_recovered: finding.recovered,
+                is_ahead: finding.ahead,
             });
         }
         Ok(Self { node: NodeId(m.node), findings })

@@ -2,10 +2,12 @@
 
 pub(super) mod backup_changes;
 pub(super) mod data_loss;
+pub(super) mod earlier_versions;
 pub(super) mod findings;
 pub(super) mod former_backups;
 pub(super) mod kept_writers;
 pub(super) mod leftovers;
+pub(super) mod owners;
 pub(super) mod records;
 pub(super) mod removal;
 pub(super) mod transfers;

@@ -17,6 +17,7 @@ use jaco_model::{
 
 use super::{
     data_loss,
+    earlier_versions::{self, EarlierVersion},
     leftovers::{self, FormerData},
 };
 use crate::{
@@ -61,6 +62,8 @@ pub struct ApplyWithVolumes {
     pub source: Option<crate::command::CommitSource>,
     /// The decision about a safety point.
     pub safety_point: Option<SafetyRequest>,
+    /// The versions that the kept data of a deleted deployment has had, the oldest first.
+    pub earlier: Vec<EarlierVersion>,
 }
 
 /// Records what a node has found out about its volumes.
@@ -120,6 +123,7 @@ impl ApplyWithVolumes {
             check_node(tx.view(), record.volume.node)?;
             tx.put_volume_record(keep_findings(tx.view(), record));
         }
+        earlier_versions::revive(tx, &self.apply.deployment, &self.earlier);
         let active = tx.view().active_revision(&self.apply.deployment);
         // Another apply may have brought the same content since the admission.
         let is_new = active.is_some_and(|revision| {
@@ -171,8 +175,18 @@ fn keep_findings(state: &State, admitted: &VolumeRecord) -> VolumeRecord {
     if let Some(old) = state.volume_record(&record.volume.name, record.volume.node) {
         record.lineage.clone_from(&old.lineage);
         record.is_marked = old.is_marked;
+        record.directory.clone_from(&old.directory);
+        record.check = old.check;
     }
     record
+}
+
+/// Returns whether a restored cluster is about to create a volume, which its services have not used yet.
+fn is_only_planned(state: &State, name: &StorageName) -> bool {
+    let is_restored = state.incarnation() > 0 && state.follows(Rules::V0_1_4);
+    is_restored
+        && !state.is_awaited_volume(name)
+        && state.used_volume(name).is_some_and(|row| !row.confirmed)
 }
 
 impl RecordVolumes {
@@ -190,7 +204,13 @@ impl RecordVolumes {
             // If the volume stood for another `name`, the cluster has forgotten that with the node.
             let is_provisional = tx.view().volume_kind(record) == VolumeKind::Named
                 && is_unclaimed(tx.view(), record);
-            tx.put_volume_record(VolumeRecord { spare, is_provisional, ..record.clone() });
+            let was_planned = self.is_inventory && is_only_planned(tx.view(), name);
+            let spare = spare && !was_planned;
+            let row = VolumeRecord { spare, is_provisional, ..record.clone() };
+            tx.put_volume_record(row.clone());
+            if was_planned {
+                select(tx, &row);
+            }
             volumes::restore_anonymous_volume(tx, &record.volume);
             if is_file {
                 volumes::bind_to_file(tx, record);
@@ -255,8 +275,11 @@ fn continue_lineage(tx: &Transaction<'_>, adopted: &VolumeRecord) -> VolumeRecor
         }
         _ => tx.begin_lineage(adopted),
     };
+    // Only an operator who adopts the volume in use has been told that it is ahead.
+    let check = old.filter(|old| old.spare).map(|old| old.check).unwrap_or_default();
     VolumeRecord {
         lineage,
+        check,
         is_marked: false,
         condition: StorageCondition::Present,
         ..adopted.clone()
@@ -307,6 +330,9 @@ impl ForgetVolume {
             );
         }
         audit(tx, &record, AuditType::VolumeForget);
+        if self.is_present {
+            tx.edit_history(&record.data_lineage(), |history| history.is_forgotten = true);
+        }
         // The scheduler chooses their node again.
         users
             .iter()
@@ -471,6 +497,7 @@ impl Row for ApplyWithVolumes {
             preview: self.preview.as_ref().map(json),
             source: self.source.as_ref().map(json),
             safety_point: self.safety_point.as_ref().map(json),
+            earlier: self.earlier.iter().map(Row::write).collect(),
             translated_with: self.translated_with.map(|digest| digest.0.to_vec()),
         }
     }
@@ -481,6 +508,7 @@ impl Row for ApplyWithVolumes {
             aliases: convert_entries(m.aliases),
             basis: digest("basis", &m.basis)?,
             inactive: optional(m.inactive)?,
+            earlier: m.earlier.into_iter().map(Row::read).collect::<Result<_, _>>()?,
             preview: m.preview.map(|spec| from_json("preview", &spec)).transpose()?,
             source: m.source.map(|source| from_json("source", &source)).transpose()?,
             safety_point: m

@@ -296,7 +296,7 @@ fn find_deletion_cause(state: &State, copy: &VolumeCopy, now: Timestamp) -> Opti
         return None;
     };
 
-    if state.is_last_copy(copy) || state.is_copy_in_use(copy) {
+    if state.find_reason_to_keep(copy, cause, now).is_some() || state.is_copy_in_use(copy) {
         return None;
     }
     Some(cause)
@@ -313,13 +313,19 @@ fn is_witness(state: &State, copy: &VolumeCopy, node: &Node) -> bool {
 
 /// Returns the trash that a node deletes next if it is running out of space. There is none while
 /// earlier deletions may still free enough.
-pub fn find_oldest_trash<'a>(state: &'a State, node: &NodeName) -> Option<&'a VolumeCopy> {
+pub fn find_oldest_trash<'a>(
+    state: &'a State,
+    node: &NodeName,
+    now: Timestamp,
+) -> Option<&'a VolumeCopy> {
     if state.tombstones_on(node).next().is_some() {
         return None;
     }
 
     let trash = state.copies().filter(|copy| copy.role == CopyRole::Trash && copy.node == *node);
-    trash.filter(|copy| !state.is_copy_in_use(copy)).min_by_key(|copy| copy.expires_at)
+    let oldest =
+        trash.filter(|copy| !state.is_copy_in_use(copy)).min_by_key(|copy| copy.expires_at)?;
+    state.find_reason_to_keep(oldest, DeletionCause::OutOfSpace, now).is_none().then_some(oldest)
 }
 
 /// The work that keeps the copies and backups of one node current.

@@ -9,6 +9,7 @@ mod cluster;
 mod cron;
 mod deployment;
 mod file;
+mod history;
 mod replica;
 mod subnet;
 mod tasks;

@@ -10,7 +10,7 @@ use jaco_model::{
     pb,
 };
 
-use super::{Row, digest, enumeration, from_json, json};
+use super::{Row, digest, enumeration, from_json, json, optional};
 use crate::state::{
     DataLoss, Disposal, ReplicaVolume, StorageCondition, Tombstone, Transfer, VolumeProtection,
     VolumeRecord,
@@ -52,6 +52,9 @@ impl Row for VolumeRecord {
             purged: self.disposal.is_purged,
             trash: self.disposal.trash.clone().map(Into::into),
             provisional: self.is_provisional,
+            directory: self.directory.as_ref().map(Row::write),
+            check: self.check.write(),
+            set_aside: self.disposal.is_set_aside,
         }
     }
     fn read(m: pb::VolumeRow) -> Result<Self, InvalidMessage> {
@@ -72,12 +75,15 @@ impl Row for VolumeRecord {
             is_marked: m.marked,
             condition: Row::read(m.condition)?,
             is_provisional: m.provisional,
+            directory: optional(m.directory)?,
+            check: Row::read(m.check)?,
             disposal: Disposal {
                 deleted_by: m
                     .deleted_by
                     .map(|identity| parse("deleted_by", &identity))
                     .transpose()?,
                 is_purged: m.purged,
+                is_set_aside: m.set_aside,
                 trash: m.trash.map(Into::into),
             },
         })

@@ -11,7 +11,12 @@ use super::Transaction;
 use crate::state::{Rules, Tombstone};
 
 impl Transaction<'_> {
-    pub(crate) fn put_copy(&mut self, copy: VolumeCopy) {
+    /// Adds or replaces a copy. Its expiry is a promise, and is never brought forward.
+    pub(crate) fn put_copy(&mut self, mut copy: VolumeCopy) {
+        if self.state.follows(Rules::V0_1_4) && copy.expires_at.is_some() {
+            let promised = self.state.copy(&copy.id).and_then(|old| old.expires_at);
+            copy.expires_at = copy.expires_at.max(promised);
+        }
         self.state.copies.put(copy.id.clone(), Arc::new(copy));
     }
 
@@ -28,8 +33,12 @@ impl Transaction<'_> {
         self.state.copies().filter(|copy| selects(copy)).cloned().collect()
     }
 
-    /// Removes a copy, and tells its node to delete the data.
+    /// Removes a copy, and tells its node to delete the data, unless there is a reason to keep it.
     pub(crate) fn discard_copy(&mut self, id: &CopyId, cause: DeletionCause) {
+        let stays = |copy| self.state.find_reason_to_keep(copy, cause, self.at).is_some();
+        if self.state.copy(id).is_some_and(stays) {
+            return;
+        }
         if let Some(copy) = self.state.copies.remove(id) {
             self.put_tombstone(&copy.node, id, cause);
         }

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use jaco_model::model::{CopyRole, DeletionCause, Deployment, DeploymentName, UpdateSettings};
+use jaco_model::model::{
+    CopyRole, DeletionCause, Deployment, DeploymentName, UpdateSettings, VolumeRef,
+};
 
 use super::Transaction;
 use crate::state::{DeploymentMode, InactiveServices, StoredRevision, UpdateRecord, index::Claims};
@@ -44,7 +46,10 @@ impl Transaction<'_> {
             mode.maintenance = None;
             mode.drill = None;
         });
-        if self.state.volumes_of(name).next().is_none() {
+        // Data that has only had the preview's name is no reason for it to go on.
+        let state = self.state.clone();
+        let mut own = state.volume_records().filter(|record| record.volume.deployment == *name);
+        if own.all(|record| !state.is_expendable(record)) {
             self.end_preview(name);
         }
         self.forget_failures(name);
@@ -103,7 +108,11 @@ impl Transaction<'_> {
             self.edit_mode(name, |mode| mode.preview = None);
             let own = self.select_copies(|copy| {
                 // The trash may be from an ordinary deployment of the same name.
-                copy.role != CopyRole::Trash && copy.volumes.iter().all(|v| v.deployment == *name)
+                let is_own = |volume: &VolumeRef| {
+                    volume.deployment == *name
+                        && !self.state.is_lasting(&copy.lineages.of(&volume.name))
+                };
+                copy.role != CopyRole::Trash && copy.volumes.iter().all(is_own)
             });
             for copy in own {
                 self.discard_copy(&copy.id, DeletionCause::VolumeDeleted);

@@ -11,6 +11,7 @@ mod copies;
 mod deployment;
 mod document;
 mod failed_replica;
+mod history;
 mod journal;
 mod protection;
 mod replica;

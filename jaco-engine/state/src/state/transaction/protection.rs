@@ -2,10 +2,13 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use jaco_model::model::{DeploymentName, StorageName};
+use jaco_model::model::{CopyPolicy, DeploymentName, StorageName};
 
 use super::Transaction;
-use crate::state::{Rules, VolumeProtection, volumes::protection::ANONYMOUS_PREFIX};
+use crate::state::{
+    Rules, VolumeProtection,
+    volumes::protection::{ANONYMOUS_PREFIX, strengthen},
+};
 
 impl Transaction<'_> {
     /// Gives the volumes of a deployment the rules of its active revision. Only an apply does this.
@@ -17,6 +20,50 @@ impl Transaction<'_> {
         }
         self.set_anonymous_protection(deployment);
         self.tidy_protection(deployment);
+    }
+
+    /// Gives volumes back the protection that a revision has had, and that later ones have weakened.
+    pub(crate) fn take_back_weakening(&mut self, deployment: &DeploymentName, restored: u64) {
+        let revision = self.state.stored_revision(deployment, restored).cloned();
+        let Some(revision) = revision.filter(|_| self.state.follows(Rules::V0_1_4)) else { return };
+
+        let mounted = revision.services.values().flat_map(|service| &service.schedule.volumes);
+        let mut rows = Vec::from_iter(
+            mounted.filter_map(|name| VolumeProtection::from_revision(deployment, &revision, name)),
+        );
+        let anonymous = VolumeProtection::list_anonymous(deployment, &revision);
+
+        // An anonymous volume without rules has had the default ones.
+        for (_, row) in self.state.protections.iter() {
+            let is_anonymous =
+                row.deployment == *deployment && row.name.starts_with(ANONYMOUS_PREFIX);
+            if is_anonymous && anonymous.iter().all(|earlier| earlier.name != row.name) {
+                rows.push(VolumeProtection {
+                    policy: CopyPolicy::default(),
+                    ..VolumeProtection::clone(row)
+                });
+            }
+        }
+        for earlier in rows.into_iter().chain(anonymous) {
+            if self.state.protection(deployment, &earlier.name).is_some() {
+                self.strengthen_protection(deployment, &earlier.name, &earlier.policy);
+            } else {
+                self.put_protection(earlier);
+            }
+        }
+    }
+
+    /// Adds the protection of a policy to the rules of a volume, if it has any.
+    pub(crate) fn strengthen_protection(
+        &mut self,
+        deployment: &DeploymentName,
+        name: &StorageName,
+        other: &CopyPolicy,
+    ) {
+        if let Some(row) = self.state.protection(deployment, name) {
+            let policy = strengthen(&row.policy, other);
+            self.put_protection(VolumeProtection { policy, ..row.clone() });
+        }
     }
 
     fn set_anonymous_protection(&mut self, deployment: &DeploymentName) {

@@ -28,6 +28,7 @@ impl Transaction<'_> {
         }
 
         self.changed.insert(record.volume.deployment.clone());
+        self.carry_history(&record);
         self.state.volumes.put(key, Arc::new(record));
     }
 

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_model::model::{
-    BackupCoverage, BackupTarget, CopyRole, ExpectedLoss, Lineage, NodeName, ProtectionLimit,
-    ProtectionStep, RecoveryPoint, RecoverySource, VolumeBackupStatus, VolumeExposure, VolumeKind,
-    VolumeRef,
+    BackupCoverage, BackupTarget, CopyRole, DiskFaultKind, ExpectedLoss, Lineage, NodeName,
+    ProtectionLimit, ProtectionStep, RecoveryPoint, RecoverySource, StorageName,
+    VolumeBackupStatus, VolumeCopy, VolumeExposure, VolumeKind, VolumeRef,
 };
 
 use super::{StorageCondition, VolumeRecord};
@@ -36,6 +36,10 @@ pub(crate) fn find_coverage(status: &VolumeBackupStatus) -> Option<BackupCoverag
     Some(BackupCoverage { lineage: Lineage::inherited(&status.volume.name).id, taken_at })
 }
 
+fn describe_copy(copy: &VolumeCopy) -> Option<RecoveryPoint> {
+    Some(RecoveryPoint::new(RecoverySource::Copy, copy.taken_at?, Some(copy.node.clone())))
+}
+
 impl State {
     /// Assesses all data: the volumes, and the directories of hosts to which containers write.
     #[must_use]
@@ -49,6 +53,7 @@ impl State {
         let records = self.volume_records().map(|record| &**record).filter(has_data);
 
         let mut all: Vec<_> = records.map(|record| self.assess_volume(record)).collect();
+        all.extend(self.assess_awaited());
         all.extend(self.assess_host_paths());
         all.sort_by(|a, b| (&a.volume.id, &a.node).cmp(&(&b.volume.id, &b.node)));
         all
@@ -65,19 +70,45 @@ impl State {
             return exposure;
         }
 
-        let own = self.node_name(record.volume.node);
-        let points = self.list_recovery_points(record);
-        // A node that is down may never come back either.
-        let elsewhere = points.iter().filter(|point| {
-            point.node.as_ref().is_none_or(|node| *node != own && !self.is_down(node))
-        });
-        let outside = points.iter().filter(|point| point.node.is_none());
-
-        exposure.if_node_lost = ExpectedLoss::from_survivors(elsewhere);
-        exposure.if_all_lost = ExpectedLoss::from_survivors(outside);
-        exposure.node = Some(own);
+        exposure.node = Some(self.node_name(record.volume.node));
+        self.assess_losses(&mut exposure, &self.list_recovery_points(record));
         exposure.next_step = self.choose_next_step(&exposure);
         exposure
+    }
+
+    fn assess_losses(&self, exposure: &mut VolumeExposure, points: &[RecoveryPoint]) {
+        let is_usable = |name: &NodeName| {
+            let fault = self.node_named(name).and_then(|node| node.disk_fault());
+            // A node that is down may never come back either.
+            !self.is_down(name) && fault.is_none_or(|fault| fault.kind != DiskFaultKind::Failed)
+        };
+        let elsewhere = points.iter().filter(|point| {
+            point.node.as_ref().is_none_or(|node| point.node != exposure.node && is_usable(node))
+        });
+        exposure.if_node_lost = ExpectedLoss::from_survivors(elsewhere);
+
+        let outside = points.iter().filter(|point| point.node.is_none());
+        exposure.if_all_lost = ExpectedLoss::from_survivors(outside);
+    }
+
+    /// Assesses what is left of the volumes whose services wait for a promotion or a restore.
+    fn assess_awaited(&self) -> impl Iterator<Item = VolumeExposure> {
+        let awaited = self.backup_statuses().filter(|status| {
+            let has_row = self.used_volume(&status.volume.name).is_some_and(|row| row.confirmed);
+            !status.awaited_by.is_empty() && !has_row
+        });
+        awaited.map(|status| {
+            let name = &status.volume.name;
+            let mut exposure = VolumeExposure::new(status.volume.clone());
+            exposure.services.clone_from(&status.awaited_by);
+
+            let data = status.lineage.clone().unwrap_or_else(|| Lineage::inherited(name));
+            let mut points = self.list_points_of(name, &data.id);
+            // Its standing copy has been kept as previous data.
+            points.extend(self.find_promotable_copy(name).and_then(describe_copy));
+            self.assess_losses(&mut exposure, &points);
+            exposure
+        })
     }
 
     fn find_limit(
@@ -103,19 +134,16 @@ impl State {
 
     /// Lists the copies and backups that have an earlier instant of a volume's present data.
     pub(crate) fn list_recovery_points(&self, record: &VolumeRecord) -> Vec<RecoveryPoint> {
-        let name = &record.volume.name;
-        let lineage = record.data_lineage().id;
+        self.list_points_of(&record.volume.name, &record.data_lineage().id)
+    }
 
-        let mut points = Vec::new();
-        for copy in self.copies().filter(|copy| copy.role == CopyRole::Standing) {
-            if let Some(taken_at) = copy.taken_at
+    fn list_points_of(&self, name: &StorageName, lineage: &str) -> Vec<RecoveryPoint> {
+        let standing = self.copies().filter(|copy| {
+            copy.role == CopyRole::Standing
                 && copy.find_volume(name).is_some()
                 && copy.lineages.of(name).id == lineage
-            {
-                let node = Some(copy.node.clone());
-                points.push(RecoveryPoint::new(RecoverySource::Copy, taken_at, node));
-            }
-        }
+        });
+        let mut points = Vec::from_iter(standing.filter_map(describe_copy));
 
         if let Some(status) = self.backup_status(name)
             && let Some(coverage) = find_coverage(status)

@@ -2,8 +2,10 @@
 
 mod backups;
 pub(super) mod copies;
+mod deletion;
 pub(super) mod exposure;
 mod failover;
+pub(super) mod history;
 pub(super) mod instant;
 mod losses;
 pub(super) mod of_replicas;
@@ -15,9 +17,10 @@ pub(super) mod transfers;
 use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_model::model::{
-    CopyId, DeploymentName, DeploymentPhase, Digest, FILE_VOLUME_PREFIX, Identity, Lineage, NodeId,
-    NodeName, Replica, ResourceName, ServiceName, StorageName, Timestamp, Volume, VolumeId,
-    VolumeKind, VolumeName, directory_of_key, transferred_volume_name, volume_location,
+    CopyId, DeploymentName, DeploymentPhase, Digest, DirectoryIdentity, FILE_VOLUME_PREFIX,
+    Identity, Lineage, NodeId, NodeName, Replica, ResourceName, ServiceName, StorageName,
+    Timestamp, Volume, VolumeId, VolumeKind, VolumeName, directory_of_key, transferred_volume_name,
+    volume_location,
 };
 
 use super::State;
@@ -47,6 +50,22 @@ pub struct VolumeRecord {
     /// True if it was filled or found while no manifest mounted it. The next apply then goes by its
     /// id, whatever `name` the compose file has.
     pub is_provisional: bool,
+    /// The directory of the host that has its data, once its node has seen a service write there.
+    pub directory: Option<DirectoryIdentity>,
+    /// The result of comparing its disk with a restored state.
+    pub check: RestoreCheck,
+}
+
+/// Says whether the services of a restored cluster may start on a volume.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RestoreCheck {
+    /// They may, or the cluster has not been restored.
+    #[default]
+    Passed,
+    /// Its node has not looked yet.
+    Due,
+    /// Its data is newer than the state, and belongs to other images or to another deployment.
+    Ahead,
 }
 
 /// The way in which the data of a volume is deleted.
@@ -58,6 +77,8 @@ pub struct Disposal {
     pub is_purged: bool,
     /// The id of the copy into which the node must move the data. Until then, the volume stays.
     pub trash: Option<CopyId>,
+    /// True if nobody has deleted the data, so that this copy never expires.
+    pub is_set_aside: bool,
 }
 
 /// The state of a volume's storage.
@@ -128,11 +149,21 @@ impl VolumeRecord {
         }
     }
 
+    /// Returns whether its data is in a directory of the host, even if that is missing.
+    fn is_bound(&self) -> bool {
+        self.condition == StorageCondition::Bound || self.directory.is_some()
+    }
+
+    /// Returns whether JACO may turn it into a copy, which only its own directories allow.
+    #[must_use]
+    pub fn can_be_set_aside(&self) -> bool {
+        self.is_marked && !self.adopted && !self.volume.external
+    }
+
     /// Returns whether a move may take its data out of the engine.
     #[must_use]
     pub fn may_retire(&self) -> bool {
-        let is_own =
-            !self.adopted && !self.volume.external && self.condition != StorageCondition::Bound;
+        let is_own = !self.adopted && !self.volume.external && !self.is_bound();
         self.spare && is_own && !self.volume.removing
     }
 }
@@ -150,6 +181,8 @@ impl From<Volume> for VolumeRecord {
             condition: StorageCondition::Present,
             disposal: Disposal::default(),
             is_provisional: false,
+            directory: None,
+            check: RestoreCheck::Passed,
         }
     }
 }
@@ -318,7 +351,7 @@ impl State {
     }
 
     /// Lists the services that use a volume: those that name it, and those whose replicas have it as an anonymous volume.
-    pub(crate) fn volume_users<'a>(
+    pub fn volume_users<'a>(
         &'a self,
         record: &'a VolumeRecord,
     ) -> impl Iterator<Item = ServiceInForce<'a>> {

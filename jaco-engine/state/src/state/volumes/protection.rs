@@ -1,16 +1,16 @@
 //! Reads the rules for the copies and backups of volumes.
 //!
-//! The rules belong to the volume: an apply sets them, and a rollback or a deletion leaves them
-//! alone. A volume without a row was last applied before 0.1.3, and follows its active revision.
+//! The rules belong to the volume: an apply sets them, a rollback only takes back what has weakened
+//! them, and a deletion leaves them alone. A volume without a row was last applied before 0.1.3, and follows its active revision.
 
 use std::collections::BTreeSet;
 
 use jaco_model::model::{
     AnonymousPolicies, BackupPolicy, BackupRetention, CopyPolicy, DeploymentName, Lineage,
-    ServiceName, StorageName, VolumeRef,
+    ServiceName, StorageName, Volume, VolumeRef,
 };
 
-use crate::state::{State, StoredRevision};
+use crate::state::{Rules, State, StoredRevision, VolumeRecord};
 
 /// The rules that the last apply has set for a volume.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,6 +85,58 @@ fn name_anonymous_rule(service: &ServiceName, path: Option<&str>) -> StorageName
     format!("{ANONYMOUS_PREFIX}{service}/{}", path.unwrap_or_default().trim_end_matches('/')).into()
 }
 
+/// Returns the rule by which a policy keeps backups.
+#[must_use]
+pub fn find_retention_rule(policy: &CopyPolicy) -> BackupRetention {
+    policy.backup.as_ref().and_then(|backup| backup.keep).unwrap_or(BackupRetention::DEFAULT)
+}
+
+/// Returns a rule that keeps what either of two rules keeps.
+fn unite_rules(mut rule: BackupRetention, other: BackupRetention) -> BackupRetention {
+    rule.last = rule.last.max(other.last);
+    rule.hourly = rule.hourly.max(other.hourly);
+    rule.daily = rule.daily.max(other.daily);
+    rule.weekly = rule.weekly.max(other.weekly);
+    rule.monthly = rule.monthly.max(other.monthly);
+    rule.yearly = rule.yearly.max(other.yearly);
+    rule
+}
+
+/// Returns whether a rule could delete a backup that an earlier rule keeps.
+#[must_use]
+pub fn keeps_fewer(new: BackupRetention, old: BackupRetention) -> bool {
+    unite_rules(new, old) != new
+}
+
+/// Gives a policy back whatever protection an `earlier` one has had.
+pub(crate) fn strengthen(current: &CopyPolicy, earlier: &CopyPolicy) -> CopyPolicy {
+    if earlier.is_disposable {
+        return current.clone();
+    }
+    if current.is_disposable {
+        return earlier.clone();
+    }
+
+    let mut policy = current.clone();
+    policy.interval = current.interval.into_iter().chain(earlier.interval).min();
+    policy.failover = current.failover.or(earlier.failover);
+    policy.consistency = current.consistency.max(earlier.consistency);
+    policy.skips_safety_points &= earlier.skips_safety_points;
+
+    let [backup, before] = [current, earlier].map(|rules| rules.backup.clone().unwrap_or_default());
+    if before.is_off {
+        return policy;
+    }
+    if backup.is_off || (backup.schedule.is_none() && before.schedule.is_some()) {
+        policy.backup.clone_from(&earlier.backup);
+    }
+    let rule = unite_rules(find_retention_rule(current), find_retention_rule(earlier));
+    if !backup.is_off && rule != find_retention_rule(&policy) {
+        policy.backup.get_or_insert_default().keep = Some(rule);
+    }
+    policy
+}
+
 fn find_policy<'a>(revision: &'a StoredRevision, name: &StorageName) -> Option<&'a CopyPolicy> {
     revision.services.values().find_map(|service| service.schedule.copy_policies.get(name))
 }
@@ -149,9 +201,66 @@ impl State {
         find(Some(&row.path)).or_else(|| find(None)).map(|rule| &rule.policy)
     }
 
+    /// Returns the deployment to which a volume passes, because that writes to it and its owner no
+    /// longer mounts it. The rules of the writer then apply.
+    pub fn find_heir<'a>(&'a self, record: &'a VolumeRecord) -> Option<&'a DeploymentName> {
+        let name = &record.volume.name;
+        if record.spare || !self.is_abandoned(record) {
+            return None;
+        }
+
+        let mut users = self.volume_users(record);
+        let (heir, ..) = users.find(|(user, _, service)| {
+            let active = self.active_revision(user);
+            // A deployment that only borrows a volume leaves its rules as they are.
+            let is_borrowed = active.is_some_and(|active| {
+                let mut specs = active.volumes.values();
+                find_policy(active, name).is_none_or(|policy| *policy == CopyPolicy::default())
+                    && specs.any(|spec| spec.external && spec.engine_name == *name)
+            });
+            service.schedule.written_data().contains(&name)
+                && !is_borrowed
+                && self.preview(user).is_none()
+        })?;
+        Some(heir)
+    }
+
+    /// Returns whether the owner of a volume neither mounts it, nor is about to return to it or to
+    /// delete it.
+    pub fn is_abandoned(&self, record: &VolumeRecord) -> bool {
+        let Volume { name, deployment, removing, .. } = &*record.volume;
+        if *removing || !self.follows(Rules::V0_1_4) {
+            return false;
+        }
+        let Some(owner) = self.deployment(deployment) else { return true };
+
+        let rollout = owner.rollout.iter().filter(|rollout| rollout.ended_at.is_none());
+        let numbers = rollout.map(|rollout| rollout.from).chain([owner.revision]);
+        let revisions = numbers.filter_map(|number| self.stored_revision(deployment, number));
+        let mut services = revisions.flat_map(|revision| revision.services.values());
+        !services.any(|service| service.schedule.volumes.contains(name))
+            && !self.is_deleting_volumes(deployment)
+            && !self.is_anonymous(&self.volume_ref(record))
+    }
+
     /// Returns whether a volume is a cache, which is never copied.
     pub fn is_disposable(&self, volume: &VolumeRef) -> bool {
         self.own_policy(&volume.deployment, &volume.name).is_disposable
+    }
+
+    /// Lists the volumes that keep other rules than a revision asks for if it is restored.
+    pub fn list_lasting_rules<'a>(
+        &self,
+        owner: &DeploymentName,
+        revision: &'a StoredRevision,
+    ) -> BTreeSet<&'a StorageName> {
+        let mut lasting = self.list_overruled(owner, revision);
+        lasting.retain(|name| {
+            let wanted = find_policy(revision, name).cloned().unwrap_or_default();
+            !self.follows(Rules::V0_1_4)
+                || strengthen(&self.own_policy(owner, name), &wanted) != wanted
+        });
+        lasting
     }
 
     /// Lists the volumes of a revision that have other rules than it asks for.

@@ -142,6 +142,7 @@ impl<'a> ReplicaCheck<'a> {
         let has_error = status.reason.as_ref().is_some_and(|reason| reason.code.is_some());
         let is_stuck = has_error
             || state.find_awaited_volume(replica).is_some()
+            || state.find_volume_ahead(&replica.id.deployment).is_some()
             || replica.observed.pull_failures > 0
             || self.now.since(status.since) > START_GRACE;
 

@@ -344,6 +344,25 @@ impl DeploymentCheck<'_> {
         symptom.critical_if(service.running == u32::from(is_looping) && service.cron.is_none())
     }
 
+    /// Lists the ways on for a service whose data exists, but cannot be used as it is.
+    fn list_data_remedies(&self, service: &ServiceName) -> Option<Vec<Remedy>> {
+        let state = self.state;
+        if let Some(record) = state.find_volume_ahead(&self.row.name) {
+            let node = state.node_name(record.volume.node);
+            let adopt = OperatorAction::Adopt { volume: state.volume_id(record), node };
+            let apply =
+                self.suggest_apply("installs your current files, which should fit the data");
+            let start = Remedy::new(adopt, "starts this version anyway, which may damage the data");
+            return Some(apply.into_iter().chain([start]).collect());
+        }
+
+        let schedule = &state.active_service(&self.row.name, service)?.schedule;
+        let mut records = schedule.local_volumes().filter_map(|name| state.used_volume(name));
+        let stranded = records.find(|record| state.is_witness(record.volume.node))?;
+        let action = OperatorAction::Move { volume: state.volume_id(stranded) };
+        Some(vec![Remedy::new(action, "takes its data from the witness, which runs no services")])
+    }
+
     /// Lists the changes that may end the problem of a service.
     fn list_remedies(
         &self,
@@ -357,6 +376,10 @@ impl DeploymentCheck<'_> {
             replica.map(|replica| list_recoveries(self.state, replica)).unwrap_or_default();
         if !recoveries.is_empty() || diagnosis.recovered_at.is_some() {
             return recoveries;
+        }
+
+        if let Some(remedies) = self.list_data_remedies(service) {
+            return remedies;
         }
 
         let deployment = self.row.name.clone();

@@ -43,7 +43,7 @@ fn find_harm(before: &State, after: &State, project: &Project) -> Option<String>
         if !written.contains(&&data) {
             return Some(format!("{data} has lost its writer"));
         }
-        if new.is_disposable || new.interval.is_some() < old.interval.is_some() {
+        if new.is_disposable || (new.interval.is_none() && old.interval.is_some()) {
             return Some(format!("{data} has lost its protection"));
         }
     }

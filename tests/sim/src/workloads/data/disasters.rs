@@ -90,6 +90,8 @@ impl Operator<'_> {
         let writers = list_writers(&self.world.site);
         let written: Vec<_> = writers.iter().flat_map(|writer| &writer.volumes).collect();
         let mut promises = self.list_promises(disaster);
+        // A cache starts empty instead, whatever backups it has from earlier.
+        promises.retain(|promise| !self.world.site.state().is_disposable(&promise.volume));
         promises.retain(|promise| {
             written.iter().any(|(id, _)| to_ledger_id(&promise.volume.id) == *id)
         });

@@ -60,7 +60,7 @@ pub fn resolve(
 }
 
 /// Resolves a jaco.yaml and a compose file in a directory of their client, which may have `./data`.
-pub(crate) fn resolve_in(
+pub fn resolve_in(
     directory: String,
     has_data: bool,
     [jaco, compose]: [Source; 2],

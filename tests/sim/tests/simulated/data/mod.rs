@@ -3,15 +3,19 @@
 mod advice;
 mod applications;
 mod backups;
+mod commits;
 mod deletions;
+mod directories;
 mod drills;
 mod dumps;
 mod exposure;
 mod failover;
 mod groups;
 mod hazards;
+mod images;
 mod installations;
 mod losses;
+mod protection;
 mod regrouping;
 mod restored_cluster;
 mod spares;
@@ -35,7 +39,7 @@ use jaco_sim::{
     site::{ClusterBackup, Site, SitePlan},
     upgrade::UpgradePlan,
 };
-use jaco_state::state::State;
+use jaco_state::{assignment::waiting_on, state::State};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -83,6 +87,13 @@ fn archive(files: &[(&str, &str)]) -> Vec<u8> {
 fn assert_warns(applied: &Applied, part: &str) {
     let messages: Vec<_> = applied.warnings.iter().map(|warning| &warning.message).collect();
     assert!(messages.iter().any(|message| message.contains(part)), "{messages:?}");
+}
+
+#[track_caller]
+fn assert_asks<T: std::fmt::Debug>(result: Result<T, Error>, hazard: Hazard, part: &str) {
+    let error = result.unwrap_err();
+    assert_eq!(error.hazards(), [hazard], "{error}");
+    assert!(format!("{error:?}").contains(part), "{error:?}");
 }
 
 /// Three hosts, on which the deployment `shop` runs.
@@ -183,6 +194,25 @@ impl Shop {
         applied
     }
 
+    /// Applies a manifest that is refused with a hazard, and confirms it.
+    async fn confirm(&self, compose: &Value, volumes: &Value, hazard: Hazard) -> Applied {
+        assert_asks(self.try_apply("shop", compose, volumes, &[]).await, hazard, "");
+        let applied = self.try_apply("shop", compose, volumes, &[hazard]).await.unwrap();
+        self.settle().await;
+        applied
+    }
+
+    /// Waits until a replica says why it does not start.
+    async fn wait_for_reason(&self, part: &str) {
+        let says = |state: &State| {
+            state.replicas().any(|replica| {
+                let reasons = (&replica.observed.reason, waiting_on(state, replica));
+                !replica.is_running() && format!("{reasons:?}").contains(part)
+            })
+        };
+        self.wait_until(part, says).await;
+    }
+
     async fn delete(&self, with_volumes: bool) {
         self.client().delete(&name("shop"), with_volumes).await.unwrap();
         self.wait_until("the deletion", |state| state.deployment(&name("shop")).is_none()).await;
@@ -201,8 +231,9 @@ impl Shop {
                         .is_some_and(|name| name == deployment)
             });
             for mount in running.flat_map(|container| engine.mounts(&container.id)) {
-                if let MountSource::Volume { name, .. } = &mount.source
-                    && mount.target == format!("/{key}")
+                if let MountSource::Volume { name, .. } | MountSource::Bind { path: name, .. } =
+                    &mount.source
+                    && mount.target == format!("/{}", key.trim_start_matches("./"))
                 {
                     return (at, self.site.locate_host(at).join(name));
                 }

@@ -1,9 +1,12 @@
 //! Takes a safety point through its stages, while the new version waits.
 
+use std::time::Duration;
+
 use jaco_model::{
     error::{ApiError, ErrorSubcode},
     model::{
-        AuditType, CopyRole, DeletionCause, DeploymentName, DeploymentPhase, VolumeRef, units,
+        AuditType, CopyRole, DeletionCause, DeploymentName, DeploymentPhase, Timestamp, VolumeCopy,
+        VolumeRef, units,
     },
 };
 use serde::{Deserialize, Serialize};
@@ -12,8 +15,8 @@ use super::{data_rollback, open_rollout, withdraw_replica};
 use crate::{
     command::{RolloutEnd, StartTransfer, rejection::Rejection, rollout, volumes::transfers},
     state::{
-        PendingSafetyPoint, SafetyPointPart, SafetyStage, StoredSafetyPoint, Transaction, Transfer,
-        TransferOperation, payload, was_rolled_back,
+        PendingSafetyPoint, Rules, SafetyPointPart, SafetyStage, State, StoredSafetyPoint,
+        Transaction, Transfer, TransferOperation, payload, was_rolled_back,
     },
     summary::is_rolling_out,
 };
@@ -21,6 +24,9 @@ use crate::{
 /// The number of implied safety points that a deployment keeps. Each is a full copy, and a
 /// pipeline may deploy many times a day.
 const MAX_IMPLIED_POINTS: usize = 3;
+/// The time for which an implied safety point is promised. It is extended while the safety point is
+/// among the newest.
+const IMPLIED_LIFETIME: Duration = Duration::from_hours(24);
 
 /// The decision of an apply about a safety point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -193,6 +199,9 @@ fn complete_if_copied(tx: &mut Transaction<'_>, name: &DeploymentName) {
 
     point.taken_at = instants.into_iter().min().unwrap_or(tx.at());
     point.expires_at = tx.at().after(tx.view().update_settings().retention.to_std());
+    if point.is_implied && tx.view().follows(Rules::V0_1_4) {
+        point.expires_at = point.expires_at.min(tx.at().after(IMPLIED_LIFETIME));
+    }
     for part in &point.parts {
         tx.edit_copy(&part.copy, |copy| {
             copy.role = CopyRole::Previous;
@@ -215,17 +224,85 @@ fn complete_if_copied(tx: &mut Transaction<'_>, name: &DeploymentName) {
         record.points.retain(|older| !older.parts.is_empty());
         record.points.push(point);
     });
-    expire_surplus(tx, name);
+    if !tx.view().follows(Rules::V0_1_4) {
+        expire_surplus(tx, name);
+    }
 }
 
-/// Lets the oldest implied safety points expire, unless their rollouts have failed.
+/// Lists the implied safety points that are not among the newest, unless their rollouts have failed.
+fn list_surplus<'a>(
+    state: &'a State,
+    name: &'a DeploymentName,
+) -> impl Iterator<Item = &'a StoredSafetyPoint> {
+    let points = state.updates(name).points.iter().rev();
+    let implied =
+        points.filter(|point| point.is_implied && !was_rolled_back(state, name, point.guarded));
+    implied.skip(MAX_IMPLIED_POINTS)
+}
+
+/// Keeps an implied safety point for another day if its copy has expired and it is still wanted.
+/// Returns whether it has done so.
+pub(in crate::command) fn extend_if_recent(tx: &mut Transaction<'_>, expired: &VolumeCopy) -> bool {
+    let state = tx.view().clone();
+    let Some(name) = expired.volumes.first().map(|volume| &volume.deployment) else { return false };
+    let mut points = state.updates(name).points.iter();
+    let point = points.find(|point| point.parts.iter().any(|part| part.copy == expired.id));
+    let Some(point) = point.filter(|point| point.is_implied && state.follows(Rules::V0_1_4)) else {
+        return false;
+    };
+
+    let last = find_last_day(&state, point);
+    let is_wanted = expired.role == CopyRole::Previous
+        && tx.at() < last
+        && list_surplus(&state, name).all(|surplus| surplus != point);
+    if is_wanted {
+        set_expiry(tx, name, point, last.min(tx.at().after(IMPLIED_LIFETIME)));
+    }
+    is_wanted
+}
+
+/// Gives the wanted safety points of a deleted deployment their full time, because nothing would
+/// extend them.
+pub(in crate::command) fn outlive_deployment(tx: &mut Transaction<'_>, name: &DeploymentName) {
+    let state = tx.view().clone();
+    let implied = state.updates(name).points.iter().filter(|point| point.is_implied);
+    for point in implied.filter(|_| state.follows(Rules::V0_1_4)) {
+        if list_surplus(&state, name).all(|surplus| surplus != point) {
+            set_expiry(tx, name, point, find_last_day(&state, point));
+        }
+    }
+}
+
+fn find_last_day(state: &State, point: &StoredSafetyPoint) -> Timestamp {
+    point.taken_at.after(state.update_settings().retention.to_std())
+}
+
+fn set_expiry(
+    tx: &mut Transaction<'_>,
+    name: &DeploymentName,
+    point: &StoredSafetyPoint,
+    at: Timestamp,
+) {
+    for part in &point.parts {
+        tx.edit_copy(&part.copy, |copy| {
+            // A copy without an expiry has become the last copy of its data.
+            if copy.role == CopyRole::Previous && copy.expires_at.is_some() {
+                copy.expires_at = Some(at);
+            }
+        });
+    }
+    tx.edit_updates(name, |record| {
+        for stored in record.points.iter_mut().filter(|stored| *stored == point) {
+            stored.expires_at = at;
+        }
+    });
+}
+
+/// Lets the surplus safety points expire immediately, as 0.1.3 has done.
 fn expire_surplus(tx: &mut Transaction<'_>, name: &DeploymentName) {
     let state = tx.view().clone();
     let now = tx.at();
-    let points = state.updates(name).points.iter().rev();
-    let implied =
-        points.filter(|point| point.is_implied && !was_rolled_back(&state, name, point.guarded));
-    for surplus in implied.skip(MAX_IMPLIED_POINTS) {
+    for surplus in list_surplus(&state, name) {
         for part in &surplus.parts {
             // A copy without an expiry has become the last copy of its data.
             tx.edit_copy(&part.copy, |copy| copy.expires_at = copy.expires_at.min(Some(now)));

@@ -23,6 +23,7 @@ pub(in crate::command) fn remove_volume(
     }
 
     remember_last_lineage(tx, &old);
+    close_history(tx, &old);
     if old.volume.removing {
         tx.remove_backup_status(name);
         if old.disposal.trash.is_some() {
@@ -34,6 +35,21 @@ pub(in crate::command) fn remove_volume(
         for copy in list_lasting_copies(tx, name) {
             keep_for_good(tx, copy, &format!("{} was given up", tx.view().volume_id(&old)));
         }
+    }
+}
+
+/// Records what a later apply or an undelete must know of a deleted volume.
+fn close_history(tx: &mut Transaction<'_>, old: &VolumeRecord) {
+    let data = old.data_lineage();
+    if tx.view().is_expendable(old) {
+        return tx.remove_history(&data);
+    }
+    if old.volume.removing {
+        let backup = tx.view().backup_status(&old.volume.name).cloned().map(Box::new);
+        tx.edit_history(&data, |history| {
+            history.deleted_by.clone_from(&old.disposal.deleted_by);
+            history.backup = backup;
+        });
     }
 }
 

@@ -32,6 +32,20 @@ pub(in crate::command) fn set_newest(
     }
 }
 
+/// Gives a volume that returns from the trash the results that its backups have had.
+pub(super) fn recall_status(tx: &mut Transaction<'_>, volume: &VolumeRef, record: &VolumeRecord) {
+    let state = tx.view().clone();
+    let parent = record.data_lineage().parent;
+    let deleted = state.data_histories().find(|history| Some(&history.lineage) == parent.as_ref());
+    if let Some(earlier) = deleted.and_then(|history| history.backup.as_deref())
+        && earlier.volume == *volume
+        && state.backup_status(&volume.name).is_none()
+        && !record.spare
+    {
+        tx.update_backup_status(volume, |status| status.clone_from(earlier));
+    }
+}
+
 /// Records which backup protects the data that a transfer has installed in a volume: the one that
 /// it has restored, or one of the data from which the new one has forked.
 pub(super) fn carry_coverage(

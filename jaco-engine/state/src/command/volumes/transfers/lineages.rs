@@ -40,7 +40,10 @@ fn choose_lineage(
         _ if transfer.operation.emptied().contains(installed) => (None, None),
         (_, None, Some(copy)) => {
             let copied = transfer.volumes.get(at);
-            (copied.map(|copied| copy.lineages.of(&copied.name)), copy.taken_at)
+            // The copy of a copy has the instant of its source, however new it is itself.
+            let source = transfer.source_copy().and_then(|id| state.copy(id));
+            let dated = source.filter(|_| state.follows(Rules::V0_1_4)).unwrap_or(copy);
+            (copied.map(|copied| copy.lineages.of(&copied.name)), dated.taken_at)
         }
         (_, None, None) => (None, None),
     };

@@ -25,8 +25,8 @@ use crate::{
     },
     scheduler::transfers::refuse_target,
     state::{
-        ReplicaVolume, Rules, State, StorageCondition, StoredRevision, Transaction, Transfer,
-        TransferOperation, VolumeRecord, is_host_path, unbind_from_paths,
+        ReplicaVolume, RestoreCheck, Rules, State, StorageCondition, StoredRevision, Transaction,
+        Transfer, TransferOperation, VolumeRecord, is_host_path, unbind_from_paths,
     },
 };
 
@@ -156,6 +156,8 @@ fn relocate(record: &VolumeRecord, transfer: &Transfer, node: NodeId) -> VolumeR
         // it, and would take an empty namesake for the installed data.
         is_marked: installed.is_some(),
         condition: StorageCondition::Present,
+        directory: None,
+        check: RestoreCheck::Passed,
         ..record.clone()
     }
 }
@@ -329,6 +331,7 @@ pub(super) fn record_filled(
         {
             tx.remove_backup_status(name);
         }
+        backups::recall_status(tx, volume, &record);
         backups::carry_coverage(tx, transfer, volume, &record);
         tx.put_volume_record(record);
     }

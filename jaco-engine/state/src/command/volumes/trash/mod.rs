@@ -68,7 +68,8 @@ pub(in crate::command) fn begin_removal(tx: &mut Transaction<'_>, volume: &Volum
     if state.follows(Rules::V0_1_3) {
         // The trash needs the key, which may derive from rows that are about to go.
         record.key = state.volume_key(old);
-        record.disposal.is_purged |= state.preview(&volume.deployment).is_some();
+        record.disposal.is_purged |=
+            state.preview(&volume.deployment).is_some() && state.is_expendable(old);
         if !record.disposal.is_purged {
             let kind = if record.spare { "spares" } else { "trash" };
             let seed = format!("{kind} {} {} {}", state.index(), volume.node, volume.deployment);
@@ -76,6 +77,12 @@ pub(in crate::command) fn begin_removal(tx: &mut Transaction<'_>, volume: &Volum
         }
     }
     tx.put_volume_record(record);
+}
+
+/// Takes a volume out of use, and keeps its data in a copy until a person removes that.
+pub(in crate::command) fn set_aside(tx: &mut Transaction<'_>, volume: &Volume) {
+    edit_disposal(tx, volume, |disposal| disposal.is_set_aside = true);
+    begin_removal(tx, volume);
 }
 
 /// Takes the deletion of a volume back. `volume` may have another owner.
@@ -116,6 +123,19 @@ pub(super) fn trash_copies_instead(tx: &mut Transaction<'_>, record: &VolumeReco
     }
 }
 
+/// Turns the copy of volumes that nobody has deleted into one that stays.
+fn describe_as_kept(copy: &mut VolumeCopy) {
+    let (role, reason) = if copy.was_in_use {
+        (CopyRole::Previous, "only a version that was rolled back has used it")
+    } else {
+        (CopyRole::Diverged, "its disk has returned after the data was replaced")
+    };
+    copy.role = role;
+    copy.reason = Some(reason.to_owned());
+    copy.expires_at = None;
+    copy.deleted_by = None;
+}
+
 impl RecordTrash {
     pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
         check_node(tx.view(), self.node)?;
@@ -126,6 +146,7 @@ impl RecordTrash {
         trash.attempted_at = tx.at();
         trash.expires_at = Some(tx.at().after(RETENTION_TIME));
 
+        let is_set_aside = state.volumes_bound_for(&self.id).any(|row| row.disposal.is_set_aside);
         for record in state.volumes_bound_for(&self.id) {
             let name = &record.volume.name;
             let is_moved = self.moved.contains(name);
@@ -142,7 +163,9 @@ impl RecordTrash {
             edit_disposal(tx, &record.volume, |disposal| disposal.trash = None);
         }
 
-        if !trash.was_in_use {
+        if is_set_aside {
+            describe_as_kept(&mut trash);
+        } else if !trash.was_in_use {
             trash.reason = Some("it was a spare".to_owned());
         }
         if !trash.volumes.is_empty() {

@@ -169,7 +169,7 @@ impl State {
 
     /// Returns whether some data of a volume is `ancestor`, or descends from it. A restored cluster
     /// knows the lineages that have begun since its backup only from the copies that it finds.
-    pub(super) fn continues_lineage(
+    pub(crate) fn continues_lineage(
         &self,
         name: &StorageName,
         data: &Lineage,

@@ -10,6 +10,7 @@ mod checks;
 mod disaster;
 mod dumps;
 mod failover;
+mod false_starts;
 mod files;
 mod hazards;
 mod hosts;
@@ -55,9 +56,10 @@ pub(crate) use disaster::{
 pub(crate) use dumps::the_dump_recipes_work_both_ways;
 pub(crate) use failover::postgres_fails_over_under_load;
 pub(super) use failover::{boot, pull_plug};
+pub(crate) use false_starts::postgres_starts_only_on_its_own_data;
 pub(crate) use image_updates::{
     a_full_disk_prevents_an_update, a_harmful_update_is_undone_with_every_row,
-    a_troubled_registry_causes_no_wrong_update,
+    a_rejected_image_never_meets_its_data_again, a_troubled_registry_causes_no_wrong_update,
     the_shop_is_updated_on_schedule_without_a_failed_request,
 };
 pub(crate) use journey::a_database_moves_from_compose_and_keeps_its_rows;

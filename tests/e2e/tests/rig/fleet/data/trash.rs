@@ -1,5 +1,7 @@
 //! Fills the disk of a node that has trash.
 
+use std::time::Duration;
+
 use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::{Stack, Timeout, run, until};
 
@@ -35,12 +37,13 @@ pub(crate) fn a_full_node_empties_its_oldest_trash_and_nothing_else(fleet: &mut 
     let copies = jaco.json(&["volume", "copies"])?;
     assert_eq!(copies[0]["role"], "previous");
 
-    // The disk is short of space below about 55 MiB, so one of the two must go.
+    // The disk is exhausted below about 13 MiB, so one of the two must go.
     let ballast = rig.disk(host).join("ballast").display().to_string();
-    let leave = "fallocate -l $(($(df -k --output=avail $(dirname $0) | tail -1) - 40000))K $0";
+    let leave = "fallocate -l $(($(df -k --output=avail $(dirname $0) | tail -1) - 8000))K $0";
     run("sh", &["-ec", leave, &ballast])?;
 
-    until(Timeout::NORMAL, "room on the disk", || {
+    // The node waits until its problem is a minute old.
+    until(Timeout(Duration::from_mins(4)), "room on the disk", || {
         let audit = jaco.run(&["audit", "--type", "volume_copy_remove"]);
         let audit = audit.map_err(|error| error.to_string())?.stdout;
         if audit.contains("out_of_space") { Ok(()) } else { Err(audit) }

@@ -11,6 +11,7 @@ use crate::{
     command::{
         Outcome,
         rejection::Rejection,
+        updates::safety_point,
         volumes::{
             leftovers::{RETENTION_TIME, keep_for_good},
             trash::move_to_trash,
@@ -63,18 +64,13 @@ impl RemoveCopy {
         let Some(mut copy) = tx.view().copy(&self.id).cloned() else { return Ok(Outcome::Done) };
 
         // A node may have decided on an older state.
-        let is_last = tx.view().is_last_copy(&copy);
-        let is_outdated = match self.cause {
-            DeletionCause::Expired | DeletionCause::Unwanted => is_last,
-            DeletionCause::OutOfSpace => copy.role != CopyRole::Trash,
-            _ => false,
-        };
-        if is_outdated {
-            return Err(Rejection::conflict(format!(
-                "{} may be the last copy of its data",
-                self.id
-            )));
+        if let Some(reason) = tx.view().find_reason_to_keep(&copy, self.cause, tx.at()) {
+            return Err(Rejection::conflict(format!("{} {reason}", self.id)));
         }
+        if self.cause == DeletionCause::Expired && safety_point::extend_if_recent(tx, &copy) {
+            return Ok(Outcome::Done);
+        }
+        let deserves_trash = tx.view().deserves_trash(&copy);
 
         let volumes = copy.volumes.iter().cloned();
         let (left, removed): (Vec<_>, Vec<_>) =
@@ -103,7 +99,7 @@ impl RemoveCopy {
 
         // What may exist nowhere else gets the same week as a deleted volume.
         let has_trash = tx.view().follows(Rules::V0_1_3);
-        if is_last && has_trash && self.cause == DeletionCause::Requested {
+        if deserves_trash && has_trash && self.cause == DeletionCause::Requested {
             let deleted_by = Some(tx.actor().identity.clone());
             copy.expires_at = None;
             move_to_trash(tx, copy, deleted_by);
@@ -293,7 +289,9 @@ pub(super) fn keep_previous(
         if transfer.operation.is_restore() {
             copy.reason = Some(format!("{node} was down during a restore"));
         }
-    } else if transfer.is_disposal() {
+    } else if transfer.is_disposal()
+        && replaced.iter().all(|(_, record)| tx.view().is_expendable(record))
+    {
         copy.expires_at = Some(tx.at());
     } else {
         copy.expires_at = Some(tx.at().after(RETENTION_TIME));

@@ -1,5 +1,6 @@
 //! Tests `jaco outdated`, `jaco update` and `jaco rollback --with-data` with a real registry.
 
+mod kept_data;
 mod publisher;
 mod registries;
 
@@ -9,6 +10,7 @@ use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::{ApplicationImage, Cli, CliOutput, Timeout, WebhookReceiver, run, until};
 use serde_json::Value;
 
+pub(crate) use self::kept_data::a_rejected_image_never_meets_its_data_again;
 use self::publisher::Publisher;
 pub(crate) use self::registries::a_troubled_registry_causes_no_wrong_update;
 use super::{

@@ -1,0 +1,99 @@
+//! Rebuilds the versions that the kept data of a deleted deployment has had, from its history.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jaco_model::model::{CopyId, CopyRole, DeploymentName, StorageName, Timestamp};
+use jaco_state::{
+    command::{ApplyDeployment, EarlierVersion},
+    seal::Keyring,
+    state::{Rules, ServiceImages, State, VolumeRecord},
+};
+
+use crate::admission::{
+    AdmittedManifest, apply::seal_containers, unpin, volumes::comparison::find_policy,
+};
+
+/// Returns the images to which the data of a deployment belongs.
+pub(super) fn recall_images(state: &State, name: &DeploymentName) -> ServiceImages {
+    let mut histories =
+        Vec::from_iter(state.list_histories_of(name).filter(|history| history.is_lasting));
+    histories.sort_by_key(|history| history.position);
+    histories.into_iter().flat_map(|history| history.list_matching_images()).collect()
+}
+
+impl AdmittedManifest {
+    /// Returns whether its services write to data that its deployment has had before.
+    pub(super) fn has_kept_data(&self, state: &State) -> bool {
+        let name = &self.document.deployment;
+        let has_data = |data: &StorageName| {
+            !find_policy(&self.document, data).is_disposable
+                && state.used_volume(data).is_some_and(VolumeRecord::has_data)
+        };
+        let services = self.document.services.iter();
+        let mut written = services
+            .flat_map(|(service, (schedule, _))| state.list_written_data(name, service, schedule));
+        state.follows(Rules::V0_1_4) && !self.is_preview() && written.any(has_data)
+    }
+
+    /// Lists the versions of its safety points, and then the one that its data has now. `is_saved`
+    /// is true if that gets a safety point too.
+    pub(super) fn list_earlier_versions(
+        &self,
+        state: &State,
+        keyring: &Keyring,
+        is_saved: bool,
+    ) -> Vec<EarlierVersion> {
+        let name = &self.document.deployment;
+        let mut points = BTreeMap::<Timestamp, (&ServiceImages, BTreeSet<CopyId>)>::new();
+        for saved in state.list_histories_of(name).flat_map(|history| &history.saved) {
+            if state.copy(&saved.copy).is_some_and(|copy| copy.role == CopyRole::Previous) {
+                let (_, copies) =
+                    points.entry(saved.taken_at).or_insert((&saved.images, BTreeSet::new()));
+                copies.insert(saved.copy.clone());
+            }
+        }
+        if points.is_empty() && !is_saved {
+            return Vec::new();
+        }
+
+        let rebuild = |(images, copies)| EarlierVersion {
+            apply: self.rewind(state, keyring, images),
+            copies: Vec::from_iter::<BTreeSet<_>>(copies),
+        };
+        let mut versions = Vec::from_iter(points.into_values().map(rebuild));
+
+        // An apply that repeats the last revision would change nothing, and save nothing.
+        let mut last = self.rewind(state, keyring, &recall_images(state, name));
+        if last.services == self.command.services {
+            last = self.without_services();
+        }
+        versions.push(EarlierVersion { apply: last, copies: Vec::new() });
+        versions
+    }
+
+    /// Returns its content with other images. If one is unknown, nothing must run on the data.
+    fn rewind(&self, state: &State, keyring: &Keyring, images: &ServiceImages) -> ApplyDeployment {
+        let mut document = self.document.clone();
+        for (service, (schedule, container)) in &mut document.services {
+            let Some(image) = images.get(service) else { return self.without_services() };
+            if *image != container.image {
+                container.image.clone_from(image);
+                schedule.image = unpin(image).to_owned();
+            }
+        }
+
+        let (services, documents) = seal_containers(state, keyring, &mut document);
+        ApplyDeployment { services, documents, ..self.command.clone() }
+    }
+
+    fn without_services(&self) -> ApplyDeployment {
+        let command = self.command.clone();
+        ApplyDeployment {
+            services: BTreeMap::new(),
+            documents: BTreeMap::new(),
+            routes: Vec::new(),
+            privileged: BTreeMap::new(),
+            ..command
+        }
+    }
+}

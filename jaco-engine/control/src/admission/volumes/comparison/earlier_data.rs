@@ -1,0 +1,290 @@
+//! Finds writers that would start on empty or older storage, although other data exists for them.
+
+use jaco_model::model::{
+    CopyRole, DeploymentName, Hazard, Identity, StorageName, VolumeCopy, image_repository,
+};
+use jaco_state::state::{DataHistory, DataWriter, VolumeRecord, is_host_path};
+
+use super::{Comparison, Finding};
+use crate::admission::{VisibleDeployments, volumes::access::DataAccess};
+
+/// The reasons why the data of another deployment is about to have no writer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Departure {
+    /// A commit has removed its stack or its service.
+    Commit,
+    /// Its deployment was deleted, no longer mounts it, or has lost its repository.
+    Earlier,
+}
+
+impl<'a> Comparison<'a> {
+    pub(super) fn find_passed_over_data(&self) -> Vec<Finding> {
+        if self.is_preview() {
+            return Vec::new();
+        }
+        let is_new = |access: &&DataAccess<'_>| !self.before.iter().any(|old| old.overlaps(access));
+        let written = self.after.iter().filter(|access| access.writes() && !access.is_absolute());
+        written.filter(is_new).filter_map(|access| self.check_new_storage(access)).collect()
+    }
+
+    fn check_new_storage(&self, access: &DataAccess<'_>) -> Option<Finding> {
+        let name = &access.name_storage();
+        let (schedule, _) = &self.next.services[access.service];
+        if schedule.copy_policies.get(name).is_some_and(|policy| policy.is_disposable) {
+            return None;
+        }
+        if let Some(finding) = self.check_filled(name).or_else(|| self.check_moved(name)) {
+            return Some(finding);
+        }
+
+        if let Some(record) = self.state.used_volume(name).filter(|record| record.confirmed) {
+            return self.check_newer_data(access, record);
+        }
+        // A directory of a host may have anything, and its services wait for an awaited volume.
+        let is_found =
+            self.inventories().any(|(_, inventory)| inventory.volumes.contains_key(name));
+        if is_found || self.state.is_awaited_volume(name) {
+            return None;
+        }
+        let namesake = self.check_namesake(name).filter(|_| !is_host_path(name));
+        namesake
+            .or_else(|| self.check_own_data(access))
+            .or_else(|| self.check_other_deployments_data(access))
+    }
+
+    /// Finds data that was restored or imported for a volume which the manifest takes from elsewhere.
+    fn check_filled(&self, name: &StorageName) -> Option<Finding> {
+        let (key, _) = self.next.volumes.iter().find(|(_, spec)| spec.engine_name == *name)?;
+        let filled = self.state.volume_records().find(|record| {
+            record.is_provisional
+                && record.volume.deployment == *self.deployment
+                && record.key == key.as_str()
+                && self.is_left_unused(&record.volume.name)
+                && record.has_data()
+                && !record.spare
+                && !record.volume.removing
+        })?;
+
+        let id = self.state.volume_id(filled);
+        let message = format!(
+            "{id} was filled before this apply, but its services would use the volume {name}"
+        );
+        let hint = format!("give it `name: {}` to use that data", filled.volume.name);
+        Some(Finding::new(true, Hazard::VolumeDetached, message, hint))
+    }
+
+    /// Finds a directory that is outdated, because its data has moved into a volume that is gone.
+    fn check_moved(&self, name: &StorageName) -> Option<Finding> {
+        if !is_host_path(name)
+            || self.state.volume(name).is_some()
+            || self.state.is_awaited_volume(name)
+        {
+            return None;
+        }
+        let last =
+            self.state.find_last_history(name).filter(|last| !last.location.starts_with('/'))?;
+
+        let id = self.describe(name);
+        let message = format!(
+            "{id} would start on the directory {name}, which lacks the writes since its data was moved"
+        );
+        let hint = self
+            .suggest_recovery(&last.volume.id)
+            .unwrap_or_else(|| "check or empty the directory first".to_owned());
+        Some(Finding::new(true, Hazard::VolumeDetached, message, hint))
+    }
+
+    /// Finds a copy or a backup of a volume that is about to be created again.
+    fn check_namesake(&self, name: &StorageName) -> Option<Finding> {
+        // The scheduler plans a volume again once an operator has given its data up.
+        if self.state.volume(name).is_some() {
+            return None;
+        }
+        let id = self.describe(name);
+        let hint = self.suggest_recovery(&id)?;
+
+        let is_harmful = self
+            .state
+            .find_last_history(name)
+            .is_some_and(|last| !self.has_deleted(last.deleted_by.as_ref()));
+        let message = format!("{id} starts empty, although there is earlier data of that name");
+        Some(Finding::new(is_harmful, Hazard::VolumeDetached, message, hint))
+    }
+
+    /// Returns whether the caller has deleted some data, and therefore expects to be without it.
+    fn has_deleted(&self, deleter: Option<&Identity>) -> bool {
+        deleter.is_some() && deleter == self.who.map(|who| &who.identity)
+    }
+
+    /// Names the command that brings back a volume that is gone, if there is one.
+    fn suggest_recovery(&self, id: &str) -> Option<String> {
+        let copies = || self.state.copies().filter(|copy| copy.find_volume(id).is_some());
+        if copies().any(|copy| copy.role == CopyRole::Trash) {
+            return Some(format!("`jaco volume undelete {id}` brings it back from the trash"));
+        }
+        if let Some(VolumeCopy { id: copy, .. }) = copies().find(|copy| copy.is_listed()) {
+            return Some(format!("`jaco volume restore {id} --copy {copy}` brings it back"));
+        }
+        self.facts
+            .backed_up
+            .contains(id)
+            .then(|| format!("`jaco volume restore {id}` brings its last backup back"))
+    }
+
+    fn is_left_unused(&self, name: &StorageName) -> bool {
+        self.after.iter().all(|new| new.name_storage() != *name)
+    }
+
+    /// Lists the unused data that was last written at the path of an access, the newest first.
+    fn list_alike(&self, access: &DataAccess<'_>) -> Vec<(&'a DataHistory, &'a DataWriter)> {
+        let mut alike = Vec::new();
+        for history in self.state.data_histories().filter(|history| history.is_lasting) {
+            let mut writers = history.list_last_writers().into_iter();
+            if let Some(writer) = writers.find(|writer| writer.target == access.mount.target)
+                && !history.policy.is_disposable
+                && !history.is_forgotten
+                && self.is_left_unused(&history.volume.name)
+            {
+                alike.push((history, writer));
+            }
+        }
+        alike.sort_by_key(|(history, _)| std::cmp::Reverse(history.position));
+        alike
+    }
+
+    /// Lists the data of this deployment to which the service of an access, or its image, has
+    /// written before the active revision.
+    fn list_own_data(&self, access: &DataAccess<'_>) -> impl Iterator<Item = &'a DataHistory> {
+        // A service that has data at that path today is compared with that.
+        let has_other = self
+            .before
+            .iter()
+            .any(|old| old.service == access.service && old.mount.target == access.mount.target);
+        let own = self.list_alike(access).into_iter().filter(move |(history, writer)| {
+            let name = &history.volume.name;
+            let is_anonymous =
+                self.state.anonymous_volumes_of(self.deployment).any(|row| row.name == *name);
+            let is_mounted = self.before.iter().any(|old| old.name_storage() == *name)
+                || (is_anonymous
+                    && self
+                        .active
+                        .is_some_and(|active| active.services.contains_key(&writer.service)))
+                || (is_anonymous
+                    && writer.service != *access.service
+                    && self.next.services.contains_key(&writer.service));
+            let is_same = writer.service == *access.service || self.runs_same_image(access, writer);
+            history.volume.deployment == *self.deployment && is_same && !is_mounted && !has_other
+        });
+        own.map(|(history, _)| history)
+    }
+
+    fn runs_same_image(&self, access: &DataAccess<'_>, writer: &DataWriter) -> bool {
+        let (_, container) = &self.next.services[access.service];
+        image_repository(&container.image) == image_repository(&writer.image)
+    }
+
+    /// Returns the volume that still has the data of a history.
+    fn find_holder(&self, history: &DataHistory) -> Option<&'a VolumeRecord> {
+        let record = self.find_valuable(&history.volume.name)?;
+        (record.data_lineage().id == history.lineage && !record.volume.removing).then_some(record)
+    }
+
+    fn check_own_data(&self, access: &DataAccess<'_>) -> Option<Finding> {
+        let id = self.describe(&access.name_storage());
+        self.list_own_data(access).find_map(|history| {
+            let earlier = &history.volume.id;
+            let hint = match self.find_holder(history) {
+                Some(record) => suggest_mount(record),
+                None if self.state.volume(&history.volume.name).is_some() => return None,
+                None => self.suggest_recovery(earlier)?,
+            };
+            let message = format!(
+                "{id} starts empty, although {} has had its data in {earlier}",
+                access.service
+            );
+            let is_harmful = !self.has_deleted(history.deleted_by.as_ref());
+            Some(Finding::new(is_harmful, Hazard::VolumeDetached, message, hint))
+        })
+    }
+
+    /// Finds a volume to which a service has written after the one to which it returns.
+    fn check_newer_data(&self, access: &DataAccess<'_>, record: &VolumeRecord) -> Option<Finding> {
+        let own = self.state.data_history(&record.data_lineage())?;
+        let is_later = |other: &&DataHistory| other.position > own.position;
+        let newer = self
+            .list_own_data(access)
+            .filter(is_later)
+            .find_map(|other| self.find_holder(other))?;
+
+        let [id, later] = [record, newer].map(|record| self.state.volume_id(record));
+        let message = format!(
+            "{} would return to {id}, although it has since written to {later}",
+            access.service
+        );
+        Some(Finding::new(true, Hazard::VolumeDetached, message, suggest_mount(newer)))
+    }
+
+    /// Finds the data of a service that seems to come from another deployment.
+    fn check_other_deployments_data(&self, access: &DataAccess<'_>) -> Option<Finding> {
+        let visible = VisibleDeployments::of(self.who?);
+        let id = self.describe(&access.name_storage());
+        let key = id.split_once('/').map(|(_, key)| key);
+
+        self.list_alike(access).into_iter().find_map(|(history, writer)| {
+            let owner = &history.volume.deployment;
+            let record = self
+                .find_holder(history)
+                .filter(|_| owner != self.deployment && visible.includes(owner))?;
+            let has_same_name =
+                writer.service == *access.service || key == Some(history.volume.id.key());
+            let is_same_image = self.runs_same_image(access, writer);
+            let is_meant = match self.find_departure(history, writer, record)? {
+                Departure::Commit => has_same_name || is_same_image,
+                Departure::Earlier => has_same_name && is_same_image,
+            };
+
+            let message = format!(
+                "{id} starts empty, although {owner}/{} has left its data in {}",
+                writer.service, history.volume.id
+            );
+            let hint = format!("if it is the same service, {}", suggest_mount(record));
+            is_meant.then(|| Finding::new(false, Hazard::VolumeDetached, message, hint))
+        })
+    }
+
+    fn find_departure(
+        &self,
+        history: &DataHistory,
+        writer: &DataWriter,
+        record: &VolumeRecord,
+    ) -> Option<Departure> {
+        let owner: &DeploymentName = &history.volume.deployment;
+        let repo = self.state.find_repo_of(owner);
+        if let Some(commit) = &self.facts.commit {
+            let is_dropped = commit
+                .services
+                .get(owner)
+                .is_some_and(|services| !services.contains(writer.service.as_str()));
+            let is_orphan = self
+                .state
+                .repo(&commit.source.repo)
+                .is_some_and(|own| own.find_stack(owner).is_none());
+            if repo == Some(&commit.source.repo) && (is_dropped || is_orphan) {
+                return Some(Departure::Commit);
+            }
+            if history.is_from_commit && repo.is_none() {
+                return Some(Departure::Earlier);
+            }
+        }
+        self.state.volume_users(record).next().is_none().then_some(Departure::Earlier)
+    }
+}
+
+/// Says how a manifest mounts an existing volume.
+fn suggest_mount(record: &VolumeRecord) -> String {
+    let name = &record.volume.name;
+    if is_host_path(name) || name.starts_with("jaco.") {
+        return "mount it as before, or fill the new volume with `jaco volume clone`".to_owned();
+    }
+    format!("give the volume `name: {name}` to keep that data")
+}

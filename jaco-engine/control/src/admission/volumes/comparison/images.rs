@@ -1,0 +1,139 @@
+//! Finds images that do not fit their data: older ones, and those whose updates were rolled back.
+
+use std::cmp::Ordering;
+
+use jaco_model::model::{
+    ContainerSpec, Hazard, ServiceName, StorageName, Timestamp, image_repository,
+};
+use jaco_state::state::{DataHistory, RestoreCheck, Rules};
+
+use super::{Comparison, Finding, RevisionCause};
+use crate::admission::{starts_database, unpin, volumes::history::observe_data};
+
+/// A first number with more digits is a date, a build number or the start of a hash.
+const MAX_MAJOR_DIGITS: usize = 4;
+
+/// Returns the numbers with which the tag of an image begins, such as 17 and 2 for `17.2-alpine`.
+fn parse_version(image: &str) -> Option<Vec<u64>> {
+    let (_, tag) = unpin(image).rsplit('/').next()?.split_once(':')?;
+    let version = tag.trim_start_matches('v').split(['-', '_']).next()?;
+    let is_short = version.split('.').next()?.len() <= MAX_MAJOR_DIGITS;
+    version.split('.').map(|number| number.parse().ok().filter(|_| is_short)).collect()
+}
+
+/// Compares the tags of two images as far as both go, so that `17` equals `17.2`.
+fn compare_versions(image: &str, other: &str) -> Option<Ordering> {
+    let [own, other] = [parse_version(image)?, parse_version(other)?];
+    let length = own.len().min(other.len());
+    Some(own[..length].cmp(&other[..length]))
+}
+
+/// Returns whether the data has met an image before it has met another one.
+fn has_come_earlier(history: &DataHistory, image: &str, other: &str) -> bool {
+    let find = |image: &str| history.writers.iter().position(|writer| writer.image == image);
+    find(image).is_some_and(|own| Some(own) < find(other))
+}
+
+impl Comparison<'_> {
+    pub(super) fn find_unfit_images(&self) -> Vec<Finding> {
+        // Earlier versions do not know the hazard.
+        if !self.state.follows(Rules::V0_1_4)
+            || self.cause == RevisionCause::Scale
+            || self.is_preview()
+        {
+            return Vec::new();
+        }
+
+        let mut findings = Vec::new();
+        for (service, (schedule, container)) in &self.next.services {
+            let mut written =
+                self.state.list_written_data(self.deployment, service, schedule).into_iter();
+            findings.extend(written.find_map(|name| self.check_image(service, container, name)));
+        }
+        findings
+    }
+
+    fn check_image(
+        &self,
+        service: &ServiceName,
+        container: &ContainerSpec,
+        name: &StorageName,
+    ) -> Option<Finding> {
+        let image = container.image.as_str();
+        let is_ahead = self.state.used_volume(name)?.check == RestoreCheck::Ahead;
+        let active = self.active.and_then(|active| active.services.get(service));
+        let is_active = active.is_some_and(|(schedule, active)| {
+            active.image == image
+                && self.state.list_written_data(self.deployment, service, schedule).contains(&name)
+        });
+        if is_active && !is_ahead {
+            return None;
+        }
+
+        let record = self.find_valuable(name)?;
+        // The node may not have recorded the last start yet.
+        let history = observe_data(self.state, self.keyring, record, Timestamp::default())?;
+        let is_same_program = |other: &str| image_repository(other) == image_repository(image);
+        let writers = history.writers.iter().rev().filter(|writer| is_same_program(&writer.image));
+        let last = &writers
+            .clone()
+            .find(|writer| writer.service == *service)
+            .or(writers.clone().next())?
+            .image;
+        if last == image {
+            return None;
+        }
+
+        let id = self.state.volume_id(record);
+        let is_forced = self.cause == RevisionCause::Update { is_forced: true };
+        if history.has_rejected(image) && !is_forced {
+            let message = format!(
+                "{service} would start on {id} with a build of {} whose update was rolled back",
+                unpin(image)
+            );
+            let hint = format!("name the image that the data has had last: {last}");
+            return Some(Finding::new(true, Hazard::ImageDowngraded, message, hint));
+        }
+
+        let order = compare_versions(image, last).filter(|order| order.is_ne());
+        let is_older = order
+            .map_or_else(|| is_active || has_come_earlier(&history, image, last), Ordering::is_lt);
+        let is_harmful = is_ahead || (order.is_some() && starts_database(container));
+        // A rollback has a warning of its own.
+        if !is_older || (!is_harmful && self.cause == RevisionCause::Rollback) {
+            return None;
+        }
+
+        let [own, newer] = [image, last].map(unpin);
+        let newer = if own == newer { "a newer build" } else { newer };
+        let message =
+            format!("{service} would start with {own} on {id}, to which {newer} has written");
+        let hint = if self.state.find_safety_point(self.deployment, None).is_some() {
+            format!("`jaco rollback {} --with-data` takes the data back too", self.deployment)
+        } else {
+            "if the newer version has converted the data, keep it, or restore a backup too"
+                .to_owned()
+        };
+        Some(Finding::new(is_harmful, Hazard::ImageDowngraded, message, hint))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tags_are_compared_by_their_numbers() {
+        for (image, other, expected) in [
+            ("postgres:9.6", "postgres:10", Some(Ordering::Less)),
+            ("postgres:16-alpine@sha256:1", "postgres:17.2", Some(Ordering::Less)),
+            ("mariadb:10.11", "mariadb:10.6", Some(Ordering::Greater)),
+            ("registry:5000/app:v2", "registry:5000/app:2.1", Some(Ordering::Equal)),
+            ("registry:5000/app", "registry:5000/app:2", None),
+            ("app:latest", "app:2", None),
+            ("app:1234567", "app:7654321", None),
+        ] {
+            assert_eq!(compare_versions(image, other), expected, "{image} and {other}");
+        }
+    }
+}

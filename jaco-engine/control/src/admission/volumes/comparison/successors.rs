@@ -1,0 +1,128 @@
+//! Finds data that loses its writer.
+
+use jaco_model::model::{DeploymentDefinition, Hazard, StorageName};
+
+use super::{Comparison, Finding, RevisionCause};
+use crate::admission::volumes::{
+    access::DataAccess, locate::describe_volume, named::original_name,
+};
+
+/// Returns the name that the volume of an access has had before it was created with other options.
+fn find_original<'a>(
+    document: &'a DeploymentDefinition,
+    access: &DataAccess<'_>,
+) -> Option<&'a str> {
+    let mut specs = document.volumes.values();
+    specs.find(|spec| Some(spec.engine_name.as_str()) == access.volume()).map(original_name)
+}
+
+impl Comparison<'_> {
+    pub(super) fn find_detached_data(&self) -> Vec<Finding> {
+        let Some(active) = self.active else { return Vec::new() };
+        let written = self.before.iter().filter(|old| old.writes() && !old.is_absolute());
+        let mut findings =
+            Vec::from_iter(written.filter_map(|old| self.check_successor(active, old)));
+        findings.extend(self.check_anonymous_volumes(active));
+        findings
+    }
+
+    /// Checks what a service finds at a path at which it has written.
+    fn check_successor(
+        &self,
+        active: &DeploymentDefinition,
+        old: &DataAccess<'_>,
+    ) -> Option<Finding> {
+        let name = old.name_storage();
+        let target = &old.mount.target;
+        let id = describe_volume(self.state, active, &name);
+
+        // The successor is at the same path of the same service, or of a new service that replaces
+        // a removed one.
+        let is_removed = !self.next.services.contains_key(old.service);
+        let successor = self.after.iter().find(|new| {
+            let is_heir = is_removed && !active.services.contains_key(new.service);
+            new.mount.target == *target && (new.service == old.service || is_heir)
+        });
+        if is_removed && successor.is_none() {
+            let has_writer = self.after.iter().any(|new| new.overlaps(old) && new.writes());
+            self.find_valuable(&name)
+                .filter(|_| !has_writer && self.cause == RevisionCause::Apply)?;
+            let message = format!("nothing writes to {id} once {} is removed", old.service);
+            return self.report_detached(&name, false, message);
+        }
+        let service = successor.map_or(old.service, |new| new.service);
+
+        // The choice of storage has reported a volume that is created again.
+        let is_recreated = successor.is_some_and(|new| {
+            let original = find_original(active, old);
+            old.volume() != new.volume()
+                && original.is_some()
+                && original == find_original(self.next, new)
+        });
+        // A database does not find its files at another path. An operator would notice that.
+        let is_kept = |new: &DataAccess<'_>| {
+            new.service == service
+                && new.overlaps(old)
+                && new.path == old.path
+                && (!self.is_unattended() || new.mount.target == *target)
+        };
+        if (is_recreated && self.cause == RevisionCause::Apply) || self.after.iter().any(is_kept) {
+            return None;
+        }
+
+        let instead = match successor.map(|new| (self.describe(&new.name_storage()), new.volume()))
+        {
+            Some((next, Some(volume))) if next == id => format!(", but the volume {volume}"),
+            Some((next, _)) => format!(", but {next}"),
+            None => String::new(),
+        };
+        // A rollback may just take away what the undone version has added.
+        let is_harmful = successor.is_some() || self.cause != RevisionCause::Rollback;
+        let is_harmful = is_harmful && self.find_valuable(&name).is_some();
+        let verb = if is_harmful || self.is_unattended() {
+            "would no longer have"
+        } else {
+            "no longer has"
+        };
+        self.report_detached(
+            &name,
+            is_harmful,
+            format!("{service} {verb} {id} at {target}{instead}"),
+        )
+    }
+
+    fn report_detached(
+        &self,
+        name: &StorageName,
+        is_harmful: bool,
+        message: String,
+    ) -> Option<Finding> {
+        let hint = if self.is_unattended() {
+            "the data would stay where it is"
+        } else {
+            "the data stays where it is, and `jaco rollback` returns to it"
+        };
+        let is_missed = !self.is_worthless(name) && !self.is_preview();
+        is_missed.then(|| Finding::new(is_harmful, Hazard::VolumeDetached, message, hint))
+    }
+
+    /// Finds the anonymous volumes that a mount covers, or whose service is removed.
+    fn check_anonymous_volumes(&self, active: &DeploymentDefinition) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for row in self.state.anonymous_volumes_of(self.deployment) {
+            let (service, path) = (&row.replica.service, &row.path);
+            let covers =
+                |access: &DataAccess<'_>| access.service == service && access.mount.target == *path;
+            let is_covered = self.after.iter().any(covers);
+            let is_used = active.services.contains_key(service) && !self.before.iter().any(covers);
+
+            if is_used && (is_covered || !self.next.services.contains_key(service)) {
+                let message =
+                    format!("the data of {service} at {path} stays behind in an anonymous volume");
+                let is_harmful = is_covered && self.find_valuable(&row.name).is_some();
+                findings.extend(self.report_detached(&row.name, is_harmful, message));
+            }
+        }
+        findings
+    }
+}

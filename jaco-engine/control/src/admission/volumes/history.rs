@@ -1,0 +1,193 @@
+//! Derives the history of a volume's data from the replicas that have started on it. Pure.
+
+use std::collections::BTreeMap;
+
+use jaco_model::model::{
+    DeploymentName, Intent, MountSource, Replica, ServiceName, Timestamp, path_below,
+};
+use jaco_state::{
+    assignment::depend::has_started,
+    seal::Keyring,
+    state::{
+        DataHistory, DataWriter, RestoreCheck, Rules, SafetyPointPart, SavedVersion, ServiceImages,
+        State, StoredRevision, VolumeRecord,
+    },
+};
+
+use crate::admission::deploy::open_container;
+
+/// The numbers of writers and of rejected builds that a history keeps.
+const MAX_WRITERS: usize = 20;
+const MAX_REJECTED: usize = 50;
+
+/// Returns whether a replica of a service has run with its present revision.
+fn has_run(state: &State, replica: &Replica) -> bool {
+    has_started(replica)
+        && replica.intent == Intent::Run
+        && replica.tick.is_none()
+        && state.task(&replica.id).is_none()
+}
+
+/// Lists the replicas that have run on a volume, and may write to it, the oldest revision first.
+#[must_use]
+pub fn list_started_writers<'a>(state: &'a State, record: &VolumeRecord) -> Vec<&'a Replica> {
+    let writes = |replica: &&Replica| {
+        has_run(state, replica)
+            && state.data_written_by(replica).any(|name| *name == record.volume.name)
+    };
+    let mut writers = Vec::from_iter(
+        state.replicas_on(record.volume.node).map(|replica| &**replica).filter(writes),
+    );
+    writers.sort_by_key(|replica| replica.revision);
+    writers
+}
+
+/// Returns the history that a volume's data has now, unless no service is known to have written it.
+#[must_use]
+pub fn observe_data(
+    state: &State,
+    keyring: &Keyring,
+    record: &VolumeRecord,
+    now: Timestamp,
+) -> Option<DataHistory> {
+    let known = state.data_history(&record.data_lineage());
+    // The replicas of a restored state say nothing about data that may be newer.
+    if !state.follows(Rules::V0_1_4) || record.check != RestoreCheck::Passed || !record.has_data() {
+        return known.cloned();
+    }
+
+    let mut history = known.cloned().unwrap_or_else(|| DataHistory::new(state, record));
+    let observer = Observer { state, keyring, record };
+    for writer in observer.list_writers(now) {
+        let last = history.writers.iter().rfind(|last| last.service == writer.service);
+        if last.is_none_or(|last| last.image != writer.image || last.target != writer.target) {
+            history.writers.push(writer);
+        }
+    }
+    history.writers.drain(..history.writers.len().saturating_sub(MAX_WRITERS));
+    if known.is_none() && history.writers.is_empty() {
+        return None;
+    }
+
+    let owner = &record.volume.deployment;
+    history.policy = state.own_policy(owner, &record.volume.name);
+    if let Some(active) = state.active_revision(owner).filter(|_| !state.is_abandoned(record)) {
+        observer.describe_owner(&mut history, owner, active);
+    }
+    history.saved.retain(|saved| state.copy(&saved.copy).is_some());
+    Some(history)
+}
+
+struct Observer<'a> {
+    state: &'a State,
+    keyring: &'a Keyring,
+    record: &'a VolumeRecord,
+}
+
+impl Observer<'_> {
+    fn list_writers(&self, now: Timestamp) -> Vec<DataWriter> {
+        let replicas = list_started_writers(self.state, self.record).into_iter();
+        let newest = BTreeMap::from_iter(replicas.map(|replica| (&replica.id.service, replica)));
+        newest.into_values().filter_map(|replica| self.describe_writer(replica, now)).collect()
+    }
+
+    fn describe_writer(&self, replica: &Replica, now: Timestamp) -> Option<DataWriter> {
+        let name = &self.record.volume.name;
+        let planned = self.state.service_of_replica(replica)?;
+        let anonymous = self.state.volumes_of_replica(&replica.id).find(|row| row.name == *name);
+        // These have many volumes, none of which is the data of the service.
+        let schedule = &planned.schedule;
+        if schedule.is_global()
+            || schedule.network_address(name).is_some()
+            || (anonymous.is_some() && schedule.replicas > 1)
+        {
+            return None;
+        }
+
+        let container =
+            open_container(self.state, self.keyring, &replica.id.service, planned).ok()?;
+        let mount = container.mounts.iter().filter(|mount| !mount.read_only).find(|mount| {
+            match &mount.source {
+                MountSource::Volume { name: own, .. } => name == own.as_str(),
+                MountSource::Bind { path, .. } => {
+                    name.split_once(':').is_some_and(|(_, root)| path_below(path, root).is_some())
+                }
+                _ => false,
+            }
+        });
+        let target = anonymous
+            .map(|row| &row.path)
+            .or(mount.map(|mount| &mount.target))
+            .cloned()
+            .unwrap_or_default();
+        Some(DataWriter {
+            service: replica.id.service.clone(),
+            target,
+            image: container.image,
+            since: now,
+        })
+    }
+
+    fn describe_owner(
+        &self,
+        history: &mut DataHistory,
+        owner: &DeploymentName,
+        active: &StoredRevision,
+    ) {
+        let state = self.state;
+        history.is_lasting |= !history.policy.is_disposable && state.preview(owner).is_none();
+        history.is_from_commit = active.commit.is_some();
+        history.revision = active.number;
+
+        history.images.retain(|service, _| active.services.contains_key(service));
+        for service in active.services.keys() {
+            let replicas =
+                state.replicas_of_service(owner, service).filter(|replica| has_run(state, replica));
+            let newest = replicas.map(|replica| replica.revision).max();
+            // A service that is not running keeps the image with which it has run.
+            let number =
+                newest.or((!history.images.contains_key(service)).then_some(active.number));
+            let image = number
+                .and_then(|number| self.find_image(state.stored_revision(owner, number)?, service));
+            history.images.extend(image.map(|image| (service.clone(), image)));
+        }
+
+        let rejected = &state.updates(owner).rejected;
+        if history.rejected.len() > MAX_REJECTED {
+            history.rejected.clear();
+        }
+        history.rejected.extend(rejected.iter().map(|build| build.digest.clone()));
+
+        for point in &state.updates(owner).points {
+            let has_volume = |part: &&SafetyPointPart| {
+                part.volumes.iter().any(|volume| volume.name == self.record.volume.name)
+            };
+            if let Some(part) = point.parts.iter().find(has_volume)
+                && let Some(revision) = state.stored_revision(owner, point.revision)
+                && history.saved.iter().all(|saved| saved.copy != part.copy)
+            {
+                let images = self.list_images(revision);
+                history.saved.push(SavedVersion {
+                    copy: part.copy.clone(),
+                    taken_at: point.taken_at,
+                    images,
+                });
+            }
+        }
+    }
+
+    fn find_image(&self, revision: &StoredRevision, service: &ServiceName) -> Option<String> {
+        Some(
+            open_container(self.state, self.keyring, service, revision.services.get(service)?)
+                .ok()?
+                .image,
+        )
+    }
+
+    fn list_images(&self, revision: &StoredRevision) -> ServiceImages {
+        let services = revision.services.keys();
+        services
+            .filter_map(|service| Some((service.clone(), self.find_image(revision, service)?)))
+            .collect()
+    }
+}

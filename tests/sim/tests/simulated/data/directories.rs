@@ -1,0 +1,156 @@
+//! Tests directories of a node, and disks that are not mounted.
+
+use jaco_client::{MoveOptions, PromoteOptions};
+use jaco_manifest::{ResolveOptions, Source};
+use jaco_model::model::CopyRole;
+use jaco_sim::world::data::manifest::resolve_in;
+
+use super::*;
+
+const DATA: &str = "shop/./data";
+const HOME: usize = 1;
+
+impl Shop {
+    fn locate_directory(&self) -> PathBuf {
+        self.site.locate_project(HOME, "shop").join("data")
+    }
+
+    /// Applies a service with `./data` on its host.
+    async fn apply_at_home(&self, image: &str, volumes: &Value) -> Result<Applied, Error> {
+        fs::create_dir_all(self.locate_directory()).unwrap();
+        let jaco = json!({"deployment": "shop", "volumes": volumes});
+        let compose = json!({"services": {"db": {"image": image, "volumes": ["./data:/data"]}}});
+        let sources = [("jaco.yaml", jaco), ("compose.yml", compose)]
+            .map(|(name, text)| Source { name: name.to_owned(), text: text.to_string() });
+
+        let mut options = ResolveOptions::default();
+        options.node = Some(host_name(HOME));
+        let project = self.site.locate_project(HOME, "shop").display().to_string();
+        let (files, _) = resolve_in(project, false, sources, &options).unwrap();
+        let applied = self.client().apply(files).await?;
+        self.settle().await;
+        Ok(applied)
+    }
+
+    async fn with_directory(image: &str, volumes: &Value) -> Self {
+        let shop = Self::start().await;
+        shop.apply_at_home(image, volumes).await.unwrap();
+        shop.write(DATA, "rows");
+        shop
+    }
+
+    /// Puts another directory with one file in the place of the data, as a new checkout does.
+    async fn replace_directory(&mut self, file: &str) {
+        self.site.switch_off(HOME).await;
+        let directory = self.locate_directory();
+        fs::rename(&directory, directory.with_extension("old")).unwrap();
+        fs::create_dir(&directory).unwrap();
+        fs::write(directory.join(file), "other").unwrap();
+        self.site.switch_on(HOME).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_empty_mount_point_is_not_the_data_and_never_reaches_its_copy() {
+    let mut shop = Shop::with_directory("postgres:15", &json!({"./data": {"copy": "10s"}})).await;
+    sleep(Duration::from_secs(30)).await;
+
+    shop.site.switch_off(HOME).await;
+    shop.site.unmount_disk(HOME).await;
+    shop.site.switch_on(HOME).await;
+    shop.wait_for_reason("check that its disk is mounted").await;
+    sleep(Duration::from_mins(2)).await;
+    shop.find_copy_with("rows").await;
+    assert!(format!("{:?}", shop.client().problems().await.unwrap()).contains(DATA));
+
+    shop.site.switch_off(HOME).await;
+    shop.site.mount_disk(HOME).await;
+    shop.site.switch_on(HOME).await;
+    shop.wait_until("a whole cluster", |_| shop.site.is_whole()).await;
+    shop.settle().await;
+    assert_eq!(shop.read(DATA), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_copy_of_a_directory_that_was_checked_out_again_can_be_promoted() {
+    let mut shop = Shop::with_directory("app:1", &json!({"./data": {"copy": "10s"}})).await;
+    sleep(Duration::from_secs(30)).await;
+    shop.replace_directory(".gitkeep").await;
+    shop.wait_for_reason("is no longer the directory").await;
+    sleep(Duration::from_secs(30)).await;
+
+    shop.finish(shop.volume(DATA).start_promotion(&PromoteOptions::new()).await).await;
+    assert_eq!(shop.read(DATA), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_database_starts_on_another_directory_once_that_is_adopted() {
+    let mut shop = Shop::with_directory("postgres:15", &json!({})).await;
+    shop.replace_directory("file").await;
+    shop.wait_for_reason("jaco volume adopt shop/./data --node b").await;
+
+    shop.client().adopt_volumes(&[DATA], &host_name(HOME)).await.unwrap();
+    shop.settle().await;
+    assert_eq!(shop.read(DATA), "other");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_ordinary_directory_may_be_replaced_by_one_with_files() {
+    let mut shop = Shop::with_directory("app:1", &json!({})).await;
+    shop.replace_directory("file").await;
+    shop.wait_until("a whole cluster", |_| shop.site.is_whole()).await;
+    shop.settle().await;
+    assert_eq!(shop.read(DATA), "other");
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_leads_back_to_a_directory_whose_data_has_moved() {
+    let shop = Shop::with_directory("postgres:15", &json!({})).await;
+    shop.finish(
+        shop.volume(DATA).start_move(&MoveOptions::new().with_target_node(host_name(2))).await,
+    )
+    .await;
+    shop.write(DATA, "newer rows");
+
+    let applied = shop.apply_at_home("postgres:15", &json!({})).await.unwrap();
+    assert_warns(&applied, "a transfer has replaced");
+    assert!(!format!("{:?}", applied.warnings).contains("jaco cp"));
+
+    shop.delete(true).await;
+    let result = shop.apply_at_home("postgres:15", &json!({})).await;
+    assert_asks(result, Hazard::VolumeDetached, "jaco volume undelete shop/./data");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_that_returns_after_its_failover_becomes_a_diverged_copy() {
+    const DATA: &str = "shop/data";
+    let mut shop = Shop::with(&database(&["data"]), &json!({"data": {"copy": "10m"}})).await;
+    let (at, _) = shop.locate(DATA);
+    shop.write(DATA, "only here");
+
+    shop.site.switch_off(at).await;
+    shop.site.unmount_disk(at).await;
+    shop.site.switch_on(at).await;
+    shop.wait_for_reason("shop/data").await;
+    sleep(Duration::from_secs(30)).await;
+    let elsewhere = shop.volume(DATA).start_promotion(&PromoteOptions::new()).await;
+    shop.finish(elsewhere).await;
+
+    shop.site.switch_off(at).await;
+    shop.site.mount_disk(at).await;
+    shop.site.switch_on(at).await;
+    let is_kept = |state: &State| state.copies().any(|copy| copy.role == CopyRole::Diverged);
+    shop.wait_until("a diverged copy", is_kept).await;
+    assert_eq!(shop.find_copy_with("only here").await.expires_at, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_directory_that_a_deletion_has_left_remembers_its_image() {
+    let shop = Shop::with_directory("postgres:16", &json!({})).await;
+    shop.delete(true).await;
+    assert_asks(shop.apply_at_home("postgres:15", &json!({})).await, Hazard::ImageDowngraded, DATA);
+
+    shop.delete(true).await;
+    fs::remove_dir_all(shop.locate_directory()).unwrap();
+    assert_eq!(shop.apply_at_home("postgres:15", &json!({})).await.unwrap().warnings, []);
+}

@@ -1,0 +1,225 @@
+//! Tests what data remembers of its images, through deletions, rollbacks and restored clusters.
+
+use jaco_client::{DataRollbackOptions, MoveOptions, UndeleteOptions, UpdateOptions};
+use jaco_model::model::Digest;
+
+use super::*;
+
+const DATA: &str = "shop/data";
+
+pub(super) fn with_image(mut compose: Value, image: &str) -> Value {
+    compose["services"]["db"]["image"] = json!(image);
+    compose
+}
+
+fn digest(build: &str) -> String {
+    format!("sha256:{}", Digest::of(build.as_bytes()))
+}
+
+impl Shop {
+    pub(super) fn publish(&self, image: &str, build: &str) {
+        for host in self.site.cluster.hosts() {
+            host.engine().move_tag(image, &digest(build));
+        }
+    }
+
+    /// Returns whether the active revision has a build.
+    fn has_build(&self, build: &str) -> bool {
+        let state = self.site.state();
+        let history = state.list_histories_of(&name("shop")).next().cloned().unwrap();
+        history.writers.last().unwrap().image.ends_with(&digest(build))
+    }
+
+    async fn with_rows() -> Self {
+        let shop = Self::start().await;
+        shop.publish("postgres:15", "good");
+        shop.apply(&database(&["data"]), &json!({})).await;
+        shop.write(DATA, "rows");
+        shop
+    }
+
+    pub(super) async fn update(&self) {
+        self.client().update_images(&name("shop"), &UpdateOptions::new()).await.unwrap();
+        self.settle().await;
+    }
+
+    async fn ruin(&self) {
+        self.publish("postgres:15", "bad");
+        self.update().await;
+        self.write(DATA, "ruins");
+    }
+
+    async fn roll_back_with_data(&self) {
+        self.client().rollback_with_data(&name("shop"), &DataRollbackOptions::new()).await.unwrap();
+        self.settle().await;
+    }
+
+    async fn apply_saved(&self, compose: &Value) {
+        let jaco = json!({"deployment": "shop", "safety_point": true}).to_string();
+        let files = Apply { jaco, compose: compose.to_string(), ..Apply::default() };
+        self.client().apply(files).await.unwrap();
+        self.settle().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rejected_build_stays_away_from_kept_and_undeleted_data() {
+    for with_volumes in [false, true] {
+        let shop = Shop::with_rows().await;
+        shop.ruin().await;
+        shop.roll_back_with_data().await;
+        shop.delete(with_volumes).await;
+        if with_volumes {
+            shop.finish(shop.volume(DATA).start_undelete(&UndeleteOptions::new()).await).await;
+        }
+
+        let pinned = with_image(database(&["data"]), &format!("postgres:15@{}", digest("bad")));
+        assert_asks(
+            shop.try_apply("shop", &pinned, &json!({}), &[]).await,
+            Hazard::ImageDowngraded,
+            "rolled back",
+        );
+        assert_warns(&shop.apply(&database(&["data"]), &json!({})).await, "keeps its digest");
+        assert!(shop.has_build("good"));
+        assert_eq!(shop.read(DATA), "rows");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn kept_data_gets_a_safety_point_before_it_meets_another_image() {
+    let shop = Shop::with_rows().await;
+    shop.delete(false).await;
+    shop.publish("postgres:15", "bad");
+    shop.apply(&database(&["data"]), &json!({})).await;
+    shop.write(DATA, "ruins");
+
+    shop.roll_back_with_data().await;
+    assert!(shop.has_build("good"));
+    assert_eq!(shop.read(DATA), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_safety_point_outlives_its_deployment() {
+    let shop = Shop::with_rows().await;
+    shop.ruin().await;
+    shop.delete(false).await;
+    shop.apply(&database(&["data"]), &json!({})).await;
+
+    let options = DataRollbackOptions::new().with_revision(1);
+    shop.client().rollback_with_data(&name("shop"), &options).await.unwrap();
+    shop.settle().await;
+    assert!(shop.has_build("good"));
+    assert_eq!(shop.read(DATA), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_older_database_asks_before_it_starts_on_newer_data() {
+    let old = database(&["data"]);
+    let shop = Shop::with_rows().await;
+    shop.apply(&with_image(old.clone(), "postgres:16"), &json!({})).await;
+
+    let message = "to which postgres:16 has written";
+    assert_asks(
+        shop.client().rollback(&name("shop"), None).await,
+        Hazard::ImageDowngraded,
+        message,
+    );
+    assert_asks(
+        shop.try_apply("shop", &old, &json!({}), &[]).await,
+        Hazard::ImageDowngraded,
+        message,
+    );
+    shop.delete(false).await;
+    shop.confirm(&old, &json!({}), Hazard::ImageDowngraded).await;
+    assert!(shop.apply(&old, &json!({})).await.warnings.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restored_cluster_keeps_a_rejected_build_from_the_rescued_data() {
+    let mut shop = Shop::with_rows().await;
+    shop.ruin().await;
+    let backup = shop.site.back_up_cluster().unwrap();
+    shop.roll_back_with_data().await;
+
+    shop.restore_cluster(backup, &[]).await;
+    shop.wait_for_reason("has changed since the backup").await;
+    sleep(Duration::from_mins(2)).await;
+    assert!(
+        format!("{:?}", shop.client().problems().await.unwrap())
+            .contains("has changed since the backup")
+    );
+
+    shop.apply(&database(&["data"]), &json!({})).await;
+    assert!(shop.has_build("good"));
+    assert_eq!(shop.read(DATA), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restored_cluster_starts_no_old_image_on_migrated_data() {
+    let mut shop = Shop::with_rows().await;
+    let backup = shop.site.back_up_cluster().unwrap();
+    let newer = with_image(database(&["data"]), "postgres:16");
+    shop.apply(&newer, &json!({})).await;
+
+    shop.restore_cluster(backup, &[]).await;
+    shop.wait_for_reason("has changed since the backup").await;
+    let result = shop.try_apply("shop", &database(&["data"]), &json!({}), &[]).await;
+    assert_asks(result, Hazard::ImageDowngraded, "postgres:16");
+
+    shop.apply(&newer, &json!({})).await;
+    assert_eq!(shop.read(DATA), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_of_ruined_data_does_not_protect_what_was_rescued_after_a_move() {
+    let shop = Shop::with_rows().await;
+    let good = shop.back_up(DATA).await;
+    shop.ruin().await;
+    shop.finish(shop.volume(DATA).start_move(&MoveOptions::new()).await).await;
+    shop.back_up(DATA).await;
+    shop.roll_back_with_data().await;
+
+    let exposure = shop.client().exposure().await.unwrap().volumes.remove(0);
+    let point = exposure.if_node_lost.recovery_point();
+    assert!(point.is_none_or(|point| point.taken_at == good.taken_at), "{point:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_with_data_sets_aside_the_volumes_that_were_added() {
+    let shop = Shop::with_rows().await;
+    let newer = with_image(database(&["data", "wal"]), "postgres:16");
+    shop.apply_saved(&newer).await;
+    shop.write("shop/wal", "log of the undone version");
+    shop.roll_back_with_data().await;
+    assert_eq!(shop.find_copy_with("log of the undone version").await.expires_at, None);
+
+    shop.try_apply("shop", &newer, &json!({}), &[Hazard::VolumeDetached]).await.unwrap();
+    shop.settle().await;
+    assert_eq!([shop.read(DATA), shop.read("shop/wal")], ["rows", ""]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn later_applies_do_not_shorten_the_expiry_of_a_safety_point() {
+    let nightly = json!({"data": {"backup": "0 3 * * *"}});
+    let mut shop = Shop::with(&database(&["data"]), &nightly).await;
+    shop.write(DATA, "before the damage");
+    shop.apply(&with_image(database(&["data"]), "postgres:16"), &nightly).await;
+    let first = shop.find_copy_with("before the damage").await;
+    shop.write(DATA, "damaged");
+
+    for major in 17..21 {
+        shop.apply(&with_image(database(&["data"]), &format!("postgres:{major}")), &nightly).await;
+    }
+    let promised = first.expires_at.unwrap().since(shop.site.now());
+    shop.skip(promised.saturating_sub(Duration::from_mins(1))).await;
+    assert_eq!(shop.find_copy_with("before the damage").await.id, first.id);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_needed_safety_point_that_is_removed_goes_to_the_trash() {
+    let shop = Shop::with_rows().await;
+    shop.ruin().await;
+    shop.client().remove_copy(shop.find_copy_with("rows").await.id).await.unwrap();
+    shop.settle().await;
+    assert_eq!(shop.read_copy(&shop.client().trash().await.unwrap()[0]), "rows");
+}
