@@ -84,6 +84,12 @@ fn locate_mark(
     volume.and_then(|volume| volume.lineage_file.clone()).or_else(in_store)
 }
 
+/// Returns whether the history on a disk has changes that a restored state lacks. The state's
+/// position also rises when it selects a spare, so the last writers count too.
+fn knows_more(found: &DataHistory, known: &DataHistory) -> bool {
+    found.position > known.position || found.writers.last() != known.writers.last()
+}
+
 impl NodeTransfers {
     /// Lists the rows of this node whose storage can be compared with them now.
     pub(super) fn list_examinable<'a>(&self, state: &'a State) -> Vec<&'a VolumeRecord> {
@@ -113,7 +119,15 @@ impl NodeTransfers {
         }
 
         let has_directory = records.iter().any(|record| record.directory.is_some());
-        let store = if has_directory { self.open_store().await.ok() } else { None };
+        // The marks of directories are in the store.
+        let mut store = None;
+        if has_directory {
+            store = self.find_store().await?;
+        }
+        // A store that cannot be created has no marks either.
+        if has_directory && store.is_none() {
+            store = self.open_store().await.ok();
+        }
         let volumes = self.runtime.volumes().await?;
         let mut findings = Vec::new();
         let mut result = Ok(());
@@ -222,12 +236,12 @@ impl NodeTransfers {
         let on_disk = on_disk.filter(|found| found.lineage == lineage.id);
 
         let is_due = record.check == RestoreCheck::Due;
-        let is_unrelated = !lineage.is_related_to(&record.data_lineage());
+        let is_unrelated = record.is_marked && !lineage.is_related_to(&record.data_lineage());
         let is_cache = state.is_disposable(&state.volume_ref(record));
         finding.is_ahead = is_due && is_unrelated && !is_cache;
         if let Some(found) = on_disk
             .as_ref()
-            .filter(|found| known.is_none() || (is_due && found.position > position))
+            .filter(|found| known.is_none_or(|known| is_due && knows_more(found, known)))
         {
             finding.is_ahead |= is_due && contradicts(state, keyring, record, found);
             finding.is_recovered = true;
@@ -247,7 +261,8 @@ impl NodeTransfers {
         if let Some(file) = file.filter(|_| on_disk.as_ref() != known)
             && let Err(error) = (Mark { lineage, history: known.cloned() }).write(file)
         {
-            tracing::warn!(volume = %state.volume_id(record), %error, "cannot update the mark of a volume");
+            let volume = state.volume_id(record);
+            tracing::warn!(%volume, %error, "cannot update the mark of a volume");
         }
     }
 

@@ -194,11 +194,12 @@ impl NodeTransfers {
         }
     }
 
-    /// Examines the volumes whose rows are new to this process. Returns false if that has failed.
+    /// Examines the volumes whose rows are new to this process. Returns false if that must be repeated.
     async fn examine_changed(&self, state: &State, examined: &mut ExaminedVolumes) -> bool {
         let mut deployments = BTreeMap::new();
         let mut current = ExaminedVolumes::new();
-        for record in self.list_examinable(state) {
+        let records = self.list_examinable(state);
+        for record in &records {
             let owner = &record.volume.deployment;
             let progress = deployments
                 .entry(owner)
@@ -206,8 +207,12 @@ impl NodeTransfers {
             current.insert(ExaminationTrigger::from_state(state, record, Arc::clone(progress)));
         }
 
-        let changed =
+        let mut changed =
             BTreeSet::from_iter(current.difference(examined).map(|trigger| &trigger.name));
+        // Nothing in the state changes when somebody fills a directory or mounts its disk.
+        let is_awaited = |record: &&VolumeRecord| record.directory.is_some() && !record.has_data();
+        let awaited = Vec::from_iter(records.into_iter().filter(is_awaited));
+        changed.extend(awaited.iter().map(|record| &record.volume.name));
         if !changed.is_empty()
             && let Err(error) = self.examine(|record| changed.contains(&record.volume.name)).await
         {
@@ -215,7 +220,7 @@ impl NodeTransfers {
             return false;
         }
         *examined = current;
-        true
+        awaited.is_empty()
     }
 
     /// Fills the trash, and empties it if necessary. Returns false if a volume is left to move.

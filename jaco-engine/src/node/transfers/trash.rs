@@ -53,7 +53,8 @@ impl NodeTransfers {
             Some(store) => self.is_set_aside(&store, id, &name)?,
             None => false,
         };
-        if is_out_of_reach && !is_moved {
+        let state = self.state();
+        if is_out_of_reach && !is_moved && !state.is_disposable(&state.volume_ref(record)) {
             return Err(TransferError::fail(format!("cannot reach the files of {name}")));
         }
         if directory.is_none() && !is_moved {
@@ -61,7 +62,7 @@ impl NodeTransfers {
         }
 
         let trash = self.open_mirror(id).await?;
-        let arrival = Arrival::new(&self.state(), record, id, CopyRole::Trash);
+        let arrival = Arrival::new(&state, record, id, CopyRole::Trash);
         self.set_aside(&name, directory.unwrap_or_default(), &trash, arrival).await?;
         Ok(true)
     }

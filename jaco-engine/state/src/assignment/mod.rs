@@ -139,7 +139,14 @@ pub fn trash_to_fill(state: &State, node: NodeId) -> BTreeSet<&CopyId> {
 /// Lists what a replica waits for before the first start of its current generation.
 #[must_use]
 pub fn waiting_on(state: &State, replica: &Replica) -> Vec<String> {
-    if replica.intent == Intent::Remove || depend::has_started(replica) {
+    if replica.intent == Intent::Remove {
+        return Vec::new();
+    }
+    // A start that the backup knows says nothing about the data that is there now.
+    if let Some(awaited) = state.find_restore_hold(replica) {
+        return vec![awaited];
+    }
+    if depend::has_started(replica) {
         return Vec::new();
     }
     if let Some(awaited) = state.find_safety_hold(replica) {
@@ -150,9 +157,6 @@ pub fn waiting_on(state: &State, replica: &Replica) -> Vec<String> {
     }
     if let Some(volume) = state.find_awaited_volume(replica) {
         return vec![volumes::describe_awaited(state, volume)];
-    }
-    if let Some(awaited) = state.find_restore_hold(replica) {
-        return vec![awaited];
     }
     let own = state.stored_revision(&replica.id.deployment, replica.revision);
     let in_force = state.active_revision(&replica.id.deployment);

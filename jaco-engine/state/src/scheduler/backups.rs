@@ -71,7 +71,8 @@ pub fn find_next_backup<'a>(
 
 /// Returns whether a volume belongs to a service that only runs as a task, so that no revision mounts it.
 fn is_of_tasks(state: &State, record: &VolumeRecord) -> bool {
-    let (name, owner) = (&record.volume.name, &record.volume.deployment);
+    let name = &record.volume.name;
+    let owner = &record.volume.deployment;
     let mut services =
         state.stored_revisions(owner).flat_map(|revision| revision.services.values());
     state.inactive_services(owner).is_some()

@@ -194,7 +194,8 @@ async fn a_standing_copy_reports_its_failures_and_shortens_a_move() {
     .await;
 
     let before = site.container("shop/db");
-    configure("copy: off, consistency: stop").await;
+    project.write("jaco.yaml", "deployment: shop\nvolumes: {data: {copy: off, consistency: stop}}");
+    project.confirm(&site.laptop, Hazard::ProtectionWeakened).await;
     site.volume("shop/data", |volume| volume.copies.len() == 1).await;
     site.finish(
         site.laptop.volume("test/data").start_clone_from("shop/data", &CloneOptions::new()).await,

@@ -169,7 +169,7 @@ async fn the_volume_of_compose_is_named_if_the_deployment_has_another_name() {
     site.create_volume(0, "shop_data", Some("shop")).await;
     let applied = Project::new("shop", &database(""))
         .write("jaco.yaml", "deployment: live\n")
-        .deploy(&site.laptop)
+        .confirm(&site.laptop, Hazard::VolumeDetached)
         .await;
     assert!(
         warnings(&applied).contains("live/data starts empty: the volume shop_data"),

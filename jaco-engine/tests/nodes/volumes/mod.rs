@@ -72,6 +72,14 @@ impl Project {
         deploy(client, &self.manifest()).await
     }
 
+    /// Applies it, although it is refused with a hazard at first.
+    async fn confirm(&self, client: &Client, hazard: Hazard) -> Applied {
+        assert_eq!(Hazard::from_error(&self.refusal(client).await), [hazard]);
+        let mut manifest = self.manifest();
+        manifest.allow(hazard);
+        deploy(client, &manifest).await
+    }
+
     async fn refusal(&self, client: &Client) -> jaco_model::error::ApiError {
         match client.deploy(&self.manifest()).await {
             Err(Error::Api(error)) => error,

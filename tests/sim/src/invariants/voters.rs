@@ -1,5 +1,5 @@
 //! Checks that the number of voters is odd and at most seven. Two voters are only allowed while the last
-//! node transfers the leadership before it leaves.
+//! node transfers the leadership before it leaves, or because it is a witness.
 
 use jaco_engine::testing::replay::{EntryContent, ReplayedEntry};
 use jaco_model::model::Availability;
@@ -18,7 +18,8 @@ impl Invariant for Voters {
         let Some(next) = voters.last() else { return Err("there are no voters".to_owned()) };
         let leaves =
             |id| step.after.node(id).is_none_or(|n| n.availability == Availability::Leaving);
-        let hands_over = next.len() == 2 && next.iter().any(|id| leaves(*id));
+        let hands_over =
+            next.len() == 2 && next.iter().any(|id| leaves(*id) || step.after.is_witness(*id));
         if !next.is_subset(all) || next.len() > 7 || next.len() % 2 == 0 && !hands_over {
             return Err(format!("entry {} makes {next:?} of {all:?} vote", step.index));
         }

@@ -6139,9 +6139,9 @@ pub struct DataHistoryRow {
     pub rejected: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "11")]
     pub saved: ::prost::alloc::vec::Vec<data_history_row::SavedVersion>,
-    /// As JSON, like that of a `ProtectionRow`.
-    #[prost(bytes = "vec", tag = "12")]
-    pub policy: ::prost::alloc::vec::Vec<u8>,
+    /// Its last rules.
+    #[prost(message, optional, tag = "12")]
+    pub protection: ::core::option::Option<ProtectionRow>,
     /// It has been the data of neither a cache nor a preview.
     #[prost(bool, tag = "13")]
     pub lasting: bool,

@@ -149,7 +149,8 @@ impl<'a> StorageChoice<'a> {
             {
                 let id = self.state.describe_volume(&store.name());
                 let message = format!(
-                    "the files in {} are not delivered: a transfer has replaced {directory} with a volume",
+                    "the files in {} are not delivered: a transfer has replaced {directory} \
+                     with a volume",
                     mount.path
                 );
                 return self.warn(

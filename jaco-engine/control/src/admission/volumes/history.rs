@@ -64,7 +64,7 @@ pub fn observe_data(
             history.writers.push(writer);
         }
     }
-    history.writers.drain(..history.writers.len().saturating_sub(MAX_WRITERS));
+    drop_oldest_writers(&mut history.writers);
     if known.is_none() && history.writers.is_empty() {
         return None;
     }
@@ -76,6 +76,17 @@ pub fn observe_data(
     }
     history.saved.retain(|saved| state.copy(&saved.copy).is_some());
     Some(history)
+}
+
+/// Shortens a list of writers. The last entry of each service stays, or it would be added again.
+fn drop_oldest_writers(writers: &mut Vec<DataWriter>) {
+    while writers.len() > MAX_WRITERS {
+        let is_superseded = |at: &usize| {
+            writers[at + 1..].iter().any(|later| later.service == writers[*at].service)
+        };
+        let Some(oldest) = (0..writers.len()).find(is_superseded) else { return };
+        writers.remove(oldest);
+    }
 }
 
 struct Observer<'a> {

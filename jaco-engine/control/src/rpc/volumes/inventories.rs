@@ -50,7 +50,8 @@ pub(in crate::rpc) async fn require_trash(
         state.nodes().filter(has_volume).filter(|node| node.condition.holds_replicas()).cloned(),
     );
 
-    let (membership, query) = (api.membership()?, VolumeQuery::default());
+    let membership = api.membership()?;
+    let query = VolumeQuery::default();
     let asked =
         ask_all(&nodes, ANSWER_TIMEOUT, "volumes", |node| ask(api, &membership, node, &query))
             .await;

@@ -4,7 +4,7 @@ use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
         AuditType, CopyId, CopyRole, DeploymentName, Digest, DirectoryIdentity, Intent, Lineage,
-        NodeId, NodeName, StorageName, VolumeBackupStatus, VolumeCopy, VolumeRef,
+        NodeId, NodeName, Replica, StorageName, VolumeBackupStatus, VolumeCopy, VolumeRef,
     },
     pb,
 };
@@ -16,7 +16,6 @@ use super::{
     trash,
 };
 use crate::{
-    assignment::depend::has_started,
     command::{Outcome, delete, rejection::Rejection, updates},
     state::{
         DataHistory, RestoreCheck, Rules, StorageCondition, Transaction, VolumeRecord, payload,
@@ -168,8 +167,11 @@ pub(in crate::command) fn accept_newer_data(tx: &mut Transaction<'_>, name: &Dep
         tx.put_volume_record(VolumeRecord { check: RestoreCheck::Passed, ..record });
     }
     // The replicas that have waited must not start with the version that did not fit.
+    let is_held = |replica: &Replica| {
+        !replica.is_running() || state.data_written_by(replica).next().is_some()
+    };
     let waiting = state.replicas_of(name).filter(|replica| replica.intent == Intent::Run);
-    for replica in waiting.filter(|replica| !has_started(replica) && !state.is_current(replica)) {
+    for replica in waiting.filter(|replica| is_held(replica) && !state.is_current(replica)) {
         updates::withdraw_replica(tx, replica, true);
     }
 }

@@ -24,7 +24,10 @@ impl Row for DataHistory {
             from_commit: self.is_from_commit,
             rejected: self.rejected.iter().cloned().collect(),
             saved: self.saved.iter().map(Row::write).collect(),
-            policy: json(&self.policy),
+            protection: Some(pb::ProtectionRow {
+                policy: json(&self.policy),
+                ..Default::default()
+            }),
             lasting: self.is_lasting,
             deleted_by: self.deleted_by.as_ref().map(ToString::to_string),
             forgotten: self.is_forgotten,
@@ -44,7 +47,7 @@ impl Row for DataHistory {
             is_from_commit: m.from_commit,
             rejected: m.rejected.into_iter().collect(),
             saved: m.saved.into_iter().map(Row::read).collect::<Result<_, _>>()?,
-            policy: from_json("policy", &m.policy)?,
+            policy: from_json("policy", &required("protection", m.protection)?.policy)?,
             is_lasting: m.lasting,
             deleted_by: m.deleted_by.map(|name| parse("deleted_by", &name)).transpose()?,
             is_forgotten: m.forgotten,

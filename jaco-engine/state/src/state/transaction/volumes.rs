@@ -8,7 +8,7 @@ use jaco_model::model::{
 };
 
 use super::Transaction;
-use crate::state::{DataLoss, ReplicaVolume, Rules, Transfer, VolumeRecord};
+use crate::state::{DataLoss, ReplicaVolume, RestoreCheck, Rules, Transfer, VolumeRecord};
 
 impl Transaction<'_> {
     /// Adds a volume, or changes its owner or its removal.
@@ -25,6 +25,13 @@ impl Transaction<'_> {
         let key = (record.volume.name.clone(), record.volume.node);
         if record.lineage.is_none() && !self.state.volumes.contains(&key) {
             record.lineage = self.begin_lineage(&record);
+        }
+
+        // A spare of a restored cluster may have been moved there, and written to, after the backup.
+        let old = self.state.volume_record(&key.0, key.1);
+        let is_selected = !record.spare && old.is_some_and(|old| old.spare && old.is_marked);
+        if is_selected && self.state.incarnation() > 0 && self.state.follows(Rules::V0_1_4) {
+            record.check = record.check.max(RestoreCheck::Due);
         }
 
         self.changed.insert(record.volume.deployment.clone());

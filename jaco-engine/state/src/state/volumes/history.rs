@@ -18,7 +18,10 @@ use jaco_model::{
 use prost::Message as _;
 
 use super::{RestoreCheck, VolumeRecord};
-use crate::state::{State, row::Row};
+use crate::{
+    assignment::depend::has_started,
+    state::{State, row::Row},
+};
 
 /// The images of a deployment's services, with their digests.
 pub type ServiceImages = BTreeMap<ServiceName, String>;
@@ -234,7 +237,12 @@ impl State {
             ));
         }
 
-        let mut due = self.list_unchecked().filter(|record| record.volume.node == replica.node);
+        let mut due = self.list_unchecked().filter(|record| {
+            // The node itself reports missing data, with the ways to bring it back.
+            record.volume.node == replica.node
+                && record.has_data()
+                && !self.is_down(&self.node_name(replica.node))
+        });
         if let Some(record) = due.find(|record| self.mounts_volume(replica, &record.volume.name)) {
             return Some(format!("the check of {}", self.volume_id(record)));
         }
@@ -256,6 +264,7 @@ impl State {
             self.is_former_member(node.id) || node.condition == NodeCondition::Joining
         };
         is_planned
+            && !has_started(replica)
             && revision.is_some_and(|revision| revision.at < self.restored_at())
             && self.nodes().any(is_absent)
     }

@@ -83,7 +83,11 @@ async fn a_rollback_leaves_the_schedule_the_rule_and_the_copy_alone() {
     settings["data"]["copy"] = json!("10m");
     shop.apply(&compose, &settings).await;
 
-    let rollback = shop.client().rollback_with_warnings(&name("shop"), None, &[]).await.unwrap();
+    let rollback = shop
+        .client()
+        .rollback_with_warnings(&name("shop"), None, &[Hazard::ImageDowngraded])
+        .await
+        .unwrap();
     assert!(format!("{rollback:?}").contains("settings of shop/data as they are"), "{rollback:?}");
     shop.settle().await;
     shop.write("shop/data", "rows");
@@ -116,7 +120,9 @@ async fn an_apply_that_weakens_protection_says_so() {
 
     let refusal = shop.try_apply("shop", &compose, &json!({"data": hourly(1)}), &[]).await;
     assert_eq!(refusal.unwrap_err().hazards(), [Hazard::ProtectionWeakened]);
-    assert_warns(&shop.apply(&compose, &json!({})).await, "loses its scheduled backups");
+    shop.write("shop/data", "rows");
+    let applied = shop.confirm(&compose, &json!({}), Hazard::ProtectionWeakened).await;
+    assert_warns(&applied, "loses its scheduled backups");
 }
 
 #[tokio::test(start_paused = true)]

@@ -32,7 +32,7 @@ impl Shop {
     async fn add_repo(&self) {
         let options = RepoOptions::new().with_branch(REPO).with_paths(["*"]);
         self.client()
-            .add_repo(&REPO.parse().unwrap(), "https://git.example/apps.git", &options)
+            .add_repo(&REPO.parse().unwrap(), "https://git.example/bob/apps.git", &options)
             .await
             .unwrap();
     }

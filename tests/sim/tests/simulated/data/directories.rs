@@ -150,6 +150,7 @@ async fn a_directory_that_a_deletion_has_left_remembers_its_image() {
     shop.delete(true).await;
     assert_asks(shop.apply_at_home("postgres:15", &json!({})).await, Hazard::ImageDowngraded, DATA);
 
+    shop.apply_at_home("postgres:16", &json!({})).await.unwrap();
     shop.delete(true).await;
     fs::remove_dir_all(shop.locate_directory()).unwrap();
     assert_eq!(shop.apply_at_home("postgres:15", &json!({})).await.unwrap().warnings, []);

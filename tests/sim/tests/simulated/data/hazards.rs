@@ -147,7 +147,9 @@ async fn a_database_in_an_image_of_its_own_is_recognised_by_its_files() {
 #[tokio::test(start_paused = true)]
 async fn no_setting_starts_a_second_database_server() {
     let shop = Shop::with(&database(&["data"]), &json!({})).await;
-    let try_apply = async |compose: &Value| shop.try_apply("shop", compose, &json!({}), &[]).await;
+    let try_apply = async |compose: &Value| {
+        shop.try_apply("shop", compose, &json!({}), &[Hazard::VolumeDetached]).await
+    };
 
     let mut overlapping = database(&["data"]);
     overlapping["services"]["db"]["deploy"] = json!({"update_config": {"order": "start-first"}});

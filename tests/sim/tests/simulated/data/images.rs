@@ -12,6 +12,11 @@ pub(super) fn with_image(mut compose: Value, image: &str) -> Value {
     compose
 }
 
+/// Returns a database whose image is not an official one, whose tags the nodes would remember.
+fn database_of(keys: &[&str]) -> Value {
+    with_image(database(keys), "acme/postgres:15")
+}
+
 fn digest(build: &str) -> String {
     format!("sha256:{}", Digest::of(build.as_bytes()))
 }
@@ -32,8 +37,8 @@ impl Shop {
 
     async fn with_rows() -> Self {
         let shop = Self::start().await;
-        shop.publish("postgres:15", "good");
-        shop.apply(&database(&["data"]), &json!({})).await;
+        shop.publish("acme/postgres:15", "good");
+        shop.apply(&database_of(&["data"]), &json!({})).await;
         shop.write(DATA, "rows");
         shop
     }
@@ -44,7 +49,7 @@ impl Shop {
     }
 
     async fn ruin(&self) {
-        self.publish("postgres:15", "bad");
+        self.publish("acme/postgres:15", "bad");
         self.update().await;
         self.write(DATA, "ruins");
     }
@@ -73,13 +78,14 @@ async fn a_rejected_build_stays_away_from_kept_and_undeleted_data() {
             shop.finish(shop.volume(DATA).start_undelete(&UndeleteOptions::new()).await).await;
         }
 
-        let pinned = with_image(database(&["data"]), &format!("postgres:15@{}", digest("bad")));
+        let pinned =
+            with_image(database_of(&["data"]), &format!("acme/postgres:15@{}", digest("bad")));
         assert_asks(
             shop.try_apply("shop", &pinned, &json!({}), &[]).await,
             Hazard::ImageDowngraded,
             "rolled back",
         );
-        assert_warns(&shop.apply(&database(&["data"]), &json!({})).await, "keeps its digest");
+        assert_warns(&shop.apply(&database_of(&["data"]), &json!({})).await, "keeps its digest");
         assert!(shop.has_build("good"));
         assert_eq!(shop.read(DATA), "rows");
     }
@@ -89,8 +95,8 @@ async fn a_rejected_build_stays_away_from_kept_and_undeleted_data() {
 async fn kept_data_gets_a_safety_point_before_it_meets_another_image() {
     let shop = Shop::with_rows().await;
     shop.delete(false).await;
-    shop.publish("postgres:15", "bad");
-    shop.apply(&database(&["data"]), &json!({})).await;
+    shop.publish("acme/postgres:15", "bad");
+    shop.apply(&database_of(&["data"]), &json!({})).await;
     shop.write(DATA, "ruins");
 
     shop.roll_back_with_data().await;
@@ -103,7 +109,7 @@ async fn a_safety_point_outlives_its_deployment() {
     let shop = Shop::with_rows().await;
     shop.ruin().await;
     shop.delete(false).await;
-    shop.apply(&database(&["data"]), &json!({})).await;
+    shop.apply(&database_of(&["data"]), &json!({})).await;
 
     let options = DataRollbackOptions::new().with_revision(1);
     shop.client().rollback_with_data(&name("shop"), &options).await.unwrap();
@@ -114,11 +120,11 @@ async fn a_safety_point_outlives_its_deployment() {
 
 #[tokio::test(start_paused = true)]
 async fn an_older_database_asks_before_it_starts_on_newer_data() {
-    let old = database(&["data"]);
+    let old = database_of(&["data"]);
     let shop = Shop::with_rows().await;
-    shop.apply(&with_image(old.clone(), "postgres:16"), &json!({})).await;
+    shop.apply(&with_image(old.clone(), "acme/postgres:16"), &json!({})).await;
 
-    let message = "to which postgres:16 has written";
+    let message = "to which acme/postgres:16 has written";
     assert_asks(
         shop.client().rollback(&name("shop"), None).await,
         Hazard::ImageDowngraded,
@@ -149,7 +155,7 @@ async fn a_restored_cluster_keeps_a_rejected_build_from_the_rescued_data() {
             .contains("has changed since the backup")
     );
 
-    shop.apply(&database(&["data"]), &json!({})).await;
+    shop.apply(&database_of(&["data"]), &json!({})).await;
     assert!(shop.has_build("good"));
     assert_eq!(shop.read(DATA), "rows");
 }
@@ -158,13 +164,13 @@ async fn a_restored_cluster_keeps_a_rejected_build_from_the_rescued_data() {
 async fn a_restored_cluster_starts_no_old_image_on_migrated_data() {
     let mut shop = Shop::with_rows().await;
     let backup = shop.site.back_up_cluster().unwrap();
-    let newer = with_image(database(&["data"]), "postgres:16");
+    let newer = with_image(database_of(&["data"]), "acme/postgres:16");
     shop.apply(&newer, &json!({})).await;
 
     shop.restore_cluster(backup, &[]).await;
     shop.wait_for_reason("has changed since the backup").await;
-    let result = shop.try_apply("shop", &database(&["data"]), &json!({}), &[]).await;
-    assert_asks(result, Hazard::ImageDowngraded, "postgres:16");
+    let result = shop.try_apply("shop", &database_of(&["data"]), &json!({}), &[]).await;
+    assert_asks(result, Hazard::ImageDowngraded, "acme/postgres:16");
 
     shop.apply(&newer, &json!({})).await;
     assert_eq!(shop.read(DATA), "rows");
@@ -187,7 +193,7 @@ async fn a_backup_of_ruined_data_does_not_protect_what_was_rescued_after_a_move(
 #[tokio::test(start_paused = true)]
 async fn a_rollback_with_data_sets_aside_the_volumes_that_were_added() {
     let shop = Shop::with_rows().await;
-    let newer = with_image(database(&["data", "wal"]), "postgres:16");
+    let newer = with_image(database_of(&["data", "wal"]), "acme/postgres:16");
     shop.apply_saved(&newer).await;
     shop.write("shop/wal", "log of the undone version");
     shop.roll_back_with_data().await;
@@ -201,18 +207,27 @@ async fn a_rollback_with_data_sets_aside_the_volumes_that_were_added() {
 #[tokio::test(start_paused = true)]
 async fn later_applies_do_not_shorten_the_expiry_of_a_safety_point() {
     let nightly = json!({"data": {"backup": "0 3 * * *"}});
-    let mut shop = Shop::with(&database(&["data"]), &nightly).await;
+    let mut shop = Shop::with(&database_of(&["data"]), &nightly).await;
     shop.write(DATA, "before the damage");
-    shop.apply(&with_image(database(&["data"]), "postgres:16"), &nightly).await;
+    shop.apply(&with_image(database_of(&["data"]), "acme/postgres:16"), &nightly).await;
     let first = shop.find_copy_with("before the damage").await;
     shop.write(DATA, "damaged");
 
     for major in 17..21 {
-        shop.apply(&with_image(database(&["data"]), &format!("postgres:{major}")), &nightly).await;
+        shop.apply(
+            &with_image(database_of(&["data"]), &format!("acme/postgres:{major}")),
+            &nightly,
+        )
+        .await;
     }
     let promised = first.expires_at.unwrap().since(shop.site.now());
     shop.skip(promised.saturating_sub(Duration::from_mins(1))).await;
     assert_eq!(shop.find_copy_with("before the damage").await.id, first.id);
+
+    shop.skip(DAY).await;
+    shop.settle().await;
+    assert_eq!(shop.site.state().copy(&first.id), None, "only the newest three are extended");
+    assert_eq!(shop.site.state().copies().count(), 3);
 }
 
 #[tokio::test(start_paused = true)]
@@ -222,4 +237,16 @@ async fn a_needed_safety_point_that_is_removed_goes_to_the_trash() {
     shop.client().remove_copy(shop.find_copy_with("rows").await.id).await.unwrap();
     shop.settle().await;
     assert_eq!(shop.read_copy(&shop.client().trash().await.unwrap()[0]), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_spare_that_a_restored_cluster_selects_is_checked_too() {
+    let mut shop = Shop::with_rows().await;
+    let backup = shop.site.back_up_cluster().unwrap();
+    let moved = shop.finish(shop.volume(DATA).start_move(&MoveOptions::new()).await).await;
+    shop.apply(&with_image(database_of(&["data"]), "acme/postgres:16"), &json!({})).await;
+
+    shop.restore_cluster(backup, &[]).await;
+    shop.client().adopt_volumes(&[DATA], &moved.to).await.unwrap();
+    shop.wait_for_reason("has changed since the backup").await;
 }

@@ -311,7 +311,7 @@ async fn with_dropped_volume() -> Shop {
     // The apply is followed by a new copy. A path that is too deep puts that off until its retry.
     let obstacle = shop.locate("shop/data").1.join("deep");
     fs::create_dir_all(obstacle.join("d/".repeat(300))).unwrap();
-    shop.apply(&pinned(database(&["data"]), "b"), &policy).await;
+    shop.confirm(&pinned(database(&["data"]), "b"), &policy, Hazard::VolumeDetached).await;
     shop.wait_until("the failure", |state| state.copies().any(|copy| copy.error.is_some())).await;
     fs::remove_dir_all(obstacle).unwrap();
     shop

@@ -33,6 +33,7 @@ use jaco_client::{
 use jaco_engine::testing::cluster::host_name;
 use jaco_model::model::{
     DeploymentName, Intent, MountSource, NodeName, VolumeBackup, VolumeCopy, VolumeTransfer,
+    transferred_volume_name,
 };
 use jaco_runtime::container::{ContainerStatus, label};
 use jaco_sim::{
@@ -257,8 +258,8 @@ impl Shop {
 
     /// Returns what a copy has of its first volume, or an empty string.
     fn read_copy(&self, copy: &VolumeCopy) -> String {
-        let directory =
-            self.site.locate_copy(&copy.node, &copy.id).join(copy.volumes[0].name.as_str());
+        let name = transferred_volume_name(&copy.volumes[0].name);
+        let directory = self.site.locate_copy(&copy.node, &copy.id).join(name.as_str());
         fs::read_to_string(directory.join("file")).unwrap_or_default()
     }
 

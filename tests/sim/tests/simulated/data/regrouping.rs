@@ -40,7 +40,7 @@ async fn a_copy_with_a_volume_that_is_no_longer_used_is_promoted_without_it() {
     shop.write("shop/data", "row");
     shop.write("shop/wal", "log");
     sleep(Duration::from_secs(20)).await;
-    shop.apply(&database(&["data"]), &json!({})).await;
+    shop.confirm(&database(&["data"]), &json!({}), Hazard::VolumeDetached).await;
 
     shop.lose_and_promote().await;
 

@@ -133,7 +133,8 @@ async fn an_undeleted_volume_is_not_credited_with_the_backups_of_its_successor()
     let data = shop.volume("shop/data");
     let options = UndeleteOptions::new().with_allowed([Hazard::VolumeReplaced]);
     shop.finish(data.start_undelete(&options).await).await;
-    assert_eq!(shop.site.state().backup_statuses().count(), 0);
+    let newest = Vec::from_iter(shop.site.state().backup_statuses().map(|status| status.taken_at));
+    assert_eq!(newest, [Some(own.taken_at)]);
     assert_eq!(data.keep_backup(None).await.unwrap().id, own.id);
 
     data.release_backup(&own.backup_id()).await.unwrap();

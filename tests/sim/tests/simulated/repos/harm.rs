@@ -46,7 +46,7 @@ async fn a_renamed_directory_does_not_start_on_empty_volumes() {
     assert_eq!(list_containers(&git), before);
 
     push(&git, &[("store/compose.yaml", DATABASE)]).await;
-    assert_state(&git, "store", StackState::Blocked, "the data of shop");
+    assert_state(&git, "store", StackState::Blocked, "its data in shop/data");
     assert_eq!(list_containers(&git), before);
 
     let unrelated = "services: {db: {image: app, volumes: ['./posts:/posts']}}";

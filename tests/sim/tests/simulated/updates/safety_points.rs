@@ -111,8 +111,8 @@ async fn an_apply_takes_a_safety_point_if_its_key_or_the_backups_ask_for_it() {
         ("@daily", DATABASE, json!({}), 2),
         ("@daily", FILES, json!({}), 3),
         ("@daily", DATABASE, json!({}), 4),
-        // Only three of those that the backups imply are kept.
-        ("@daily", DATABASE, json!({}), 4),
+        // The surplus one stays until the time that was shown.
+        ("@daily", DATABASE, json!({}), 5),
     ] {
         shop.client().set_setting("volume_backup_schedule", schedule).await.unwrap();
         shop.publish(image);

@@ -6,7 +6,10 @@ use jaco_model::model::{
 use jaco_state::state::{DataHistory, DataWriter, VolumeRecord, is_host_path};
 
 use super::{Comparison, Finding};
-use crate::admission::{VisibleDeployments, volumes::access::DataAccess};
+use crate::admission::{
+    VisibleDeployments,
+    volumes::{access::DataAccess, owners::may_read_copy},
+};
 
 /// The reasons why the data of another deployment is about to have no writer.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -86,7 +89,8 @@ impl<'a> Comparison<'a> {
 
         let id = self.describe(name);
         let message = format!(
-            "{id} would start on the directory {name}, which lacks the writes since its data was moved"
+            "{id} would start on the directory {name}, which lacks the writes since its data \
+             was moved"
         );
         let hint = self
             .suggest_recovery(&last.volume.id)
@@ -118,7 +122,11 @@ impl<'a> Comparison<'a> {
 
     /// Names the command that brings back a volume that is gone, if there is one.
     fn suggest_recovery(&self, id: &str) -> Option<String> {
-        let copies = || self.state.copies().filter(|copy| copy.find_volume(id).is_some());
+        let is_readable =
+            |copy: &VolumeCopy| self.who.is_none_or(|who| may_read_copy(self.state, who, copy));
+        let copies = || {
+            self.state.copies().filter(|copy| copy.find_volume(id).is_some() && is_readable(copy))
+        };
         if copies().any(|copy| copy.role == CopyRole::Trash) {
             return Some(format!("`jaco volume undelete {id}` brings it back from the trash"));
         }

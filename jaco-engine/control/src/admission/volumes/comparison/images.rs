@@ -23,7 +23,8 @@ fn parse_version(image: &str) -> Option<Vec<u64>> {
 
 /// Compares the tags of two images as far as both go, so that `17` equals `17.2`.
 fn compare_versions(image: &str, other: &str) -> Option<Ordering> {
-    let [own, other] = [parse_version(image)?, parse_version(other)?];
+    let own = parse_version(image)?;
+    let other = parse_version(other)?;
     let length = own.len().min(other.len());
     Some(own[..length].cmp(&other[..length]))
 }
@@ -44,13 +45,23 @@ impl Comparison<'_> {
             return Vec::new();
         }
 
-        let mut findings = Vec::new();
+        let mut findings = Vec::from_iter(self.check_restored_version());
         for (service, (schedule, container)) in &self.next.services {
             let mut written =
                 self.state.list_written_data(self.deployment, service, schedule).into_iter();
             findings.extend(written.find_map(|name| self.check_image(service, container, name)));
         }
         findings
+    }
+
+    /// Finds an update that would let a restored version start, although its data is ahead.
+    fn check_restored_version(&self) -> Option<Finding> {
+        let is_update = matches!(self.cause, RevisionCause::Update { .. });
+        let record = self.state.find_volume_ahead(self.deployment).filter(|_| is_update)?;
+        let id = self.state.volume_id(record);
+        let message =
+            format!("{id} has changed since the backup from which the cluster was restored");
+        Some(Finding::new(true, Hazard::ImageDowngraded, message, "apply the current files first"))
     }
 
     fn check_image(

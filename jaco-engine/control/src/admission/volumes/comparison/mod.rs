@@ -21,7 +21,7 @@ use jaco_state::{
 
 pub(in crate::admission) use self::protection::find_policy;
 use super::{
-    NodeInventory, StorageFacts,
+    FoundVolume, NodeInventory, StorageFacts,
     access::{DataAccess, list_accesses},
     locate::describe_volume,
 };
@@ -129,8 +129,11 @@ impl<'a> Comparison<'a> {
     fn review(&self) -> Review {
         let mut findings = self.find_shared_data();
         if !matches!(self.cause, RevisionCause::Task | RevisionCause::DataRollback) {
-            findings.extend(self.find_replaced_project());
-            findings.extend(self.find_detached_data());
+            // It goes without saying that another project leaves the data of this one behind.
+            match self.find_replaced_project() {
+                Some(replaced) => findings.push(replaced),
+                None => findings.extend(self.find_detached_data()),
+            }
             findings.extend(self.find_passed_over_data());
             findings.extend(self.find_unfit_images());
         }
@@ -176,22 +179,23 @@ impl<'a> Comparison<'a> {
     /// Returns the row of a volume, if it may have data that somebody would miss.
     fn find_valuable(&self, name: &StorageName) -> Option<&'a VolumeRecord> {
         let record = self.state.used_volume(name).filter(|record| record.confirmed)?;
-        let mut found =
-            self.inventories().filter_map(|(_, inventory)| inventory.volumes.get(name)).peekable();
-        let is_empty =
-            found.peek().is_some() && found.all(|found| found.is_empty && !found.is_other_data);
+        let is_empty = self
+            .find_on_its_node(record)
+            .is_some_and(|found| found.is_empty && !found.is_other_data);
         (!is_empty && !self.is_worthless(name)).then_some(record)
+    }
+
+    fn find_on_its_node(&self, record: &VolumeRecord) -> Option<&'a FoundVolume> {
+        self.facts.inventories.as_ref()?.get(&record.volume.node)?.volumes.get(&record.volume.name)
     }
 
     /// Returns whether a volume is a cache, a tmpfs, or has only the files that a client has sent.
     fn is_worthless(&self, name: &StorageName) -> bool {
-        let mut found = self.inventories().filter_map(|(_, inventory)| inventory.volumes.get(name));
-        let is_temporary = |record: &VolumeRecord| {
+        self.state.used_volume(name).is_some_and(|record| {
             self.state.is_disposable(&self.state.volume_ref(record))
                 || record.condition == StorageCondition::Memory
-        };
-        found.any(|found| found.is_unwritten)
-            || self.state.used_volume(name).is_some_and(is_temporary)
+                || self.find_on_its_node(record).is_some_and(|found| found.is_unwritten)
+        })
     }
 
     /// Returns whether the deployment is a preview, whose data nobody misses.

@@ -30,7 +30,8 @@ impl Comparison<'_> {
             return None;
         }
 
-        let (active, next) = (self.active?, self.next);
+        let active = self.active?;
+        let next = self.next;
         let old = &active.services;
         let removed =
             Vec::from_iter(old.keys().filter(|service| !next.services.contains_key(*service)));

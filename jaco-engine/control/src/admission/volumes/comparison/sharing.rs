@@ -104,7 +104,8 @@ impl Comparison<'_> {
                     "{replicas} replicas of {service} write to {} at once",
                     written.join(" and ")
                 );
-                let hint = "this corrupts a database: run one replica unless the application can share its files";
+                let hint = "this corrupts a database: run one replica unless the application can \
+                            share its files";
                 findings.push(Finding::new(false, Hazard::VolumeShared, message, hint));
             }
         }

@@ -1,6 +1,7 @@
 //! Finds data that loses its writer.
 
 use jaco_model::model::{DeploymentDefinition, Hazard, StorageName};
+use jaco_state::state::VolumeRecord;
 
 use super::{Comparison, Finding, RevisionCause};
 use crate::admission::volumes::{
@@ -78,7 +79,11 @@ impl Comparison<'_> {
         };
         // A rollback may just take away what the undone version has added.
         let is_harmful = successor.is_some() || self.cause != RevisionCause::Rollback;
-        let is_harmful = is_harmful && self.find_valuable(&name).is_some();
+        // A service may also give up the volume of a deployment that still uses it.
+        let is_own = |record: &VolumeRecord| {
+            record.volume.deployment == *self.deployment || self.state.is_abandoned(record)
+        };
+        let is_harmful = is_harmful && self.find_valuable(&name).is_some_and(is_own);
         let verb = if is_harmful || self.is_unattended() {
             "would no longer have"
         } else {
@@ -110,7 +115,8 @@ impl Comparison<'_> {
     fn check_anonymous_volumes(&self, active: &DeploymentDefinition) -> Vec<Finding> {
         let mut findings = Vec::new();
         for row in self.state.anonymous_volumes_of(self.deployment) {
-            let (service, path) = (&row.replica.service, &row.path);
+            let service = &row.replica.service;
+            let path = &row.path;
             let covers =
                 |access: &DataAccess<'_>| access.service == service && access.mount.target == *path;
             let is_covered = self.after.iter().any(covers);

@@ -27,11 +27,15 @@ fn a_point_ends_with_its_copy_or_as_the_fourth_that_is_implied() {
     points[0].is_implied = false;
     rows.change(|tx| tx.edit_updates(&shop, |record| record.points = points));
 
-    rows.change(|tx| expire_surplus(tx, &shop));
-    assert_eq!(list_revisions(&rows), [1, 3, 4, 5]);
-    assert_eq!(["1", "2", "3"].map(|id| rows.copy(id).expires_at.unwrap()), [SOON, NOW, SOON]);
+    let copies = ["1", "2", "3"].map(|id| rows.copy(id).clone());
+    let extended = copies.map(|copy| rows.change(|tx| extend_if_recent(tx, &copy)));
+    assert_eq!(extended, [false, false, true]);
+    let tomorrow = NOW.after(IMPLIED_LIFETIME);
+    assert_eq!(["1", "2", "3"].map(|id| rows.copy(id).expires_at.unwrap()), [SOON, SOON, tomorrow]);
 
-    rows.change(|tx| tx.discard_copy(&"4".into(), DeletionCause::Expired));
+    for id in ["2", "4"] {
+        rows.change(|tx| tx.discard_copy(&id.into(), DeletionCause::Requested));
+    }
     rows.change(|tx| forget_expired(tx, &shop));
     assert_eq!(list_revisions(&rows), [1, 3, 5]);
 }

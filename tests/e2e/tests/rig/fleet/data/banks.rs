@@ -192,7 +192,9 @@ impl<'a> Bank<'a> {
             "jaco.yaml",
             format!("deployment: {}\nvolumes: {{data: {{{options}}}}}", self.project.name),
         )?;
-        self.project.apply(&self.testbed.laptop).map(drop)
+        self.project
+            .apply_with(&self.testbed.laptop, &["--allow=protection-weakened", WAIT])
+            .map(drop)
     }
 
     /// Starts a database on a standing copy that is newer than `taken`, and returns its number of transfers.

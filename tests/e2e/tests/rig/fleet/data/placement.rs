@@ -20,7 +20,7 @@ pub(super) fn a_new_volume_follows_the_placement(testbed: &Testbed<'_>) -> Outco
 
     project.place(&["db"], "node2")?;
     project.edit("stock-old", "stock-new")?;
-    project.apply(&testbed.laptop)?;
+    project.apply_with(&testbed.laptop, &["--allow=volume-detached", WAIT])?;
     assert_eq!(project.locate("db")?.0, 1, "the index of the host with the new volume");
     assert!(!testbed.has_volume(0, "stock-new")?, "the old host got the new volume, too");
 
