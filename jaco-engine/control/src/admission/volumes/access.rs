@@ -1,9 +1,9 @@
 //! Describes the data that the containers of a manifest can reach, so that two manifests can be compared.
 
 use jaco_model::model::{
-    DeploymentDefinition, Mount, MountSource, NodeName, ServiceName, StorageName,
-    binds_host_directory, image_repository, is_system_path, network_address, path_below,
-    volume_location,
+    DeploymentDefinition, Mount, MountSource, NodeName, ServiceDefinition, ServiceName,
+    StorageName, binds_host_directory, image_repository, is_system_path, network_address,
+    path_below, volume_location,
 };
 use jaco_state::state::{State, host_path_name, is_host_path};
 
@@ -28,6 +28,8 @@ pub(super) struct DataAccess<'a> {
     pub(super) root: DataRoot,
     /// The path below the root.
     pub(super) path: String,
+    /// The row of the host's directory that contains the path, if it is a relative one.
+    pub(super) directory: Option<&'a StorageName>,
 }
 
 impl DataAccess<'_> {
@@ -54,7 +56,7 @@ impl DataAccess<'_> {
 
     /// Returns the name of the row of its data, or the path if that has no row.
     pub(super) fn name_storage(&self) -> StorageName {
-        match (self.volume(), &self.root) {
+        match (self.volume().or(self.directory.map(StorageName::as_str)), &self.root) {
             (Some(name), _) => name.into(),
             (None, DataRoot::Host(Some(node))) => host_path_name(node, &self.path),
             (None, _) => self.path.as_str().into(),
@@ -96,10 +98,22 @@ pub(super) fn pinned_node(
     constraints.find_map(|constraint| constraint.strip_prefix("node.hostname == ")?.parse().ok())
 }
 
+/// Returns the row of the nearest directory of a node that contains the source of a mount.
+pub(super) fn find_directory<'a>(
+    schedule: &'a ServiceDefinition,
+    mount: &Mount,
+) -> Option<&'a StorageName> {
+    let MountSource::Bind { path, .. } = &mount.source else { return None };
+    let directories = schedule.volumes.iter().filter(|name| is_host_path(name));
+    directories
+        .filter(|name| path_below(path, volume_location(name)).is_some())
+        .max_by_key(|name| name.len())
+}
+
 /// Lists the mounts of a manifest that may contain data, except anonymous volumes and sent files.
 pub(super) fn list_accesses(document: &DeploymentDefinition) -> Vec<DataAccess<'_>> {
     let mut found = Vec::new();
-    for (service, (_, container)) in &document.services {
+    for (service, (schedule, container)) in &document.services {
         let repository = image_repository(&container.image);
         // An image that was built for a service has the deployment's name in its own.
         let built = repository
@@ -107,9 +121,12 @@ pub(super) fn list_accesses(document: &DeploymentDefinition) -> Vec<DataAccess<'
             .and_then(|rest| rest.strip_prefix('.'));
         let host = DataRoot::Host(pinned_node(document, service));
         for mount in container.mounts.iter().filter(|mount| mount.as_content().is_none()) {
+            let directory = find_directory(schedule, mount);
             let (root, path) = match &mount.source {
                 MountSource::Bind { path, .. } if !is_system_path(path) => {
-                    (host.clone(), path.clone())
+                    // No constraint names the node of a directory whose data has moved.
+                    let origin = directory.and_then(|name| name.split_once(':')?.0.parse().ok());
+                    (origin.map_or(host.clone(), |node| DataRoot::Host(Some(node))), path.clone())
                 }
                 MountSource::Volume { name, driver_opts, subpath, .. } if !name.is_empty() => {
                     let device =
@@ -129,6 +146,7 @@ pub(super) fn list_accesses(document: &DeploymentDefinition) -> Vec<DataAccess<'
                 mount,
                 root,
                 path,
+                directory,
             });
         }
     }

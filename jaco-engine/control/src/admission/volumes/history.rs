@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jaco_model::model::{
-    DeploymentName, Intent, MountSource, Replica, ServiceName, Timestamp, path_below,
-};
+use jaco_model::model::{DeploymentName, Intent, MountSource, Replica, ServiceName, Timestamp};
 use jaco_state::{
     assignment::depend::has_started,
     seal::Keyring,
@@ -14,6 +12,7 @@ use jaco_state::{
     },
 };
 
+use super::access::find_directory;
 use crate::admission::deploy::open_container;
 
 /// The numbers of writers and of rejected builds that a history keeps.
@@ -120,10 +119,7 @@ impl Observer<'_> {
         let mount = container.mounts.iter().filter(|mount| !mount.read_only).find(|mount| {
             match &mount.source {
                 MountSource::Volume { name: own, .. } => name == own.as_str(),
-                MountSource::Bind { path, .. } => {
-                    name.split_once(':').is_some_and(|(_, root)| path_below(path, root).is_some())
-                }
-                _ => false,
+                _ => find_directory(schedule, mount) == Some(name),
             }
         });
         let target = anonymous

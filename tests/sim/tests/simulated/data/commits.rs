@@ -130,7 +130,7 @@ async fn a_push_does_not_reopen_a_deleted_shop_on_an_empty_database() {
 async fn a_commit_without_the_rules_of_a_volume_waits() {
     let shop = Shop::with_commit(&database(&["data"])).await;
     let forge = &shop.site.outside.forge;
-    forge.push(REPO, &[("shop/jaco.yaml", "volumes: {data: {copy: 1m}}")]);
+    forge.push(REPO, &[("shop/jaco.yaml", "deployment: shop\nvolumes: {data: {copy: 1m}}")]);
     shop.assert_deployed("shop").await;
     forge.push(REPO, &[("shop/jaco.yaml", "")]);
     shop.assert_blocked("shop", Hazard::ProtectionWeakened, "loses its standing copy").await;
@@ -150,10 +150,10 @@ async fn an_ordinary_month_asks_nothing() {
     let mut compose = with_web(database(&["data"]));
     compose["services"]["redis"] = json!({"image": "redis:7", "volumes": ["/data"]});
     let mut shop = Shop::with_commit(&compose).await;
-    shop.site
-        .outside
-        .forge
-        .push(REPO, &[("shop/jaco.yaml", "volumes: {data: {backup: '0 3 * * *'}}")]);
+    shop.site.outside.forge.push(
+        REPO,
+        &[("shop/jaco.yaml", "deployment: shop\nvolumes: {data: {backup: '0 3 * * *'}}")],
+    );
 
     for day in 1..=30 {
         // Every seventh release is reverted.

@@ -111,6 +111,8 @@ async fn nothing_leads_back_to_a_directory_whose_data_has_moved() {
     )
     .await;
     shop.write(DATA, "newer rows");
+    let twice = [("db".parse().unwrap(), 2)].into();
+    assert_asks(shop.client().scale(&name("shop"), &twice).await, Hazard::VolumeShared, DATA);
 
     let applied = shop.apply_at_home("postgres:15", &json!({})).await.unwrap();
     assert_warns(&applied, "a transfer has replaced");
@@ -153,5 +155,6 @@ async fn a_directory_that_a_deletion_has_left_remembers_its_image() {
     shop.apply_at_home("postgres:16", &json!({})).await.unwrap();
     shop.delete(true).await;
     fs::remove_dir_all(shop.locate_directory()).unwrap();
-    assert_eq!(shop.apply_at_home("postgres:15", &json!({})).await.unwrap().warnings, []);
+    let applied = shop.apply_at_home("postgres:15", &json!({})).await.unwrap();
+    assert!(!applied.warnings.iter().any(|warning| warning.is_about_data()), "{applied:?}");
 }

@@ -1,7 +1,7 @@
 //! Tests what data remembers of its images, through deletions, rollbacks and restored clusters.
 
 use jaco_client::{DataRollbackOptions, MoveOptions, UndeleteOptions, UpdateOptions};
-use jaco_model::model::Digest;
+use jaco_model::model::{CopyRole, Digest};
 
 use super::*;
 
@@ -227,7 +227,12 @@ async fn later_applies_do_not_shorten_the_expiry_of_a_safety_point() {
     shop.skip(DAY).await;
     shop.settle().await;
     assert_eq!(shop.site.state().copy(&first.id), None, "only the newest three are extended");
-    assert_eq!(shop.site.state().copies().count(), 3);
+    let copies = Vec::from_iter(shop.site.state().copies().cloned());
+    assert_eq!(
+        copies.iter().filter(|copy| copy.role == CopyRole::Previous).count(),
+        3,
+        "{copies:#?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -108,7 +108,8 @@ impl Shop {
     }
 
     async fn start_with_seed(seed: u64) -> Self {
-        let shop = Self { site: Site::start(SitePlan::new(seed, UpgradePlan::Finished)).await };
+        let plan = SitePlan { has_forge: true, ..SitePlan::new(seed, UpgradePlan::Finished) };
+        let shop = Self { site: Site::start(plan).await };
         shop.wait_until("a whole cluster", |_| shop.site.is_whole()).await;
 
         let key = RecoveryKey::generate().recipient().to_string();

@@ -3,7 +3,7 @@
 use std::fs;
 
 use jaco_e2e::{Fleet, Outcome};
-use jaco_harness::ApplicationImage;
+use jaco_harness::{ApplicationImage, Timeout, until};
 
 use super::{
     failover::wait_for_fresh_copy,
@@ -52,7 +52,10 @@ fn replace_directory(testbed: &Testbed<'_>) -> Outcome {
     testbed.wait_for_volume("ledger/./data", &[("state", "missing")])?;
     assert_eq!(fs::read_dir(project.path("data"))?.count(), 1);
 
-    node.run(&["volume", "promote", "ledger/./data", WAIT])?;
+    // The list asks the node, which may not have told the cluster yet.
+    until(Timeout::NORMAL, "the promotion", || {
+        node.run(&["volume", "promote", "ledger/./data", WAIT]).map_err(|error| error.to_string())
+    })?;
     assert_eq!(count_rows(testbed, &project)?, "1000");
     Ok(node.run(&["delete", "ledger", WAIT]).map(drop)?)
 }

@@ -48,7 +48,9 @@ pub(crate) fn a_full_node_empties_its_oldest_trash_and_nothing_else(fleet: &mut 
         let audit = audit.map_err(|error| error.to_string())?.stdout;
         if audit.contains("out_of_space") { Ok(()) } else { Err(audit) }
     })?;
-    jaco.run(&["volume", "undelete", "newer/data"])?;
+    until(Timeout::LONG, "the node to notice its space", || {
+        jaco.run(&["volume", "undelete", "newer/data"]).map_err(|error| error.to_string())
+    })?;
 
     assert_eq!(jaco.json(&["volume", "list", "--trash"])?, serde_json::json!([]));
     assert_eq!(jaco.json(&["volume", "copies"])?, copies);

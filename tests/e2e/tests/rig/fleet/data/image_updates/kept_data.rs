@@ -1,7 +1,7 @@
 //! Tests that a database remembers its images when its deployment is deleted, or its cluster is restored.
 
 use jaco_e2e::{Fleet, Outcome};
-use jaco_harness::ApplicationImage;
+use jaco_harness::{ApplicationImage, Timeout, until};
 
 use super::{
     CHECKSUM, Publisher, Testbed, WAIT, assert_mentions, expect, render_postgres, wait_for_output,
@@ -9,8 +9,9 @@ use super::{
 use crate::fleet::data::disaster::restore_cluster;
 
 /// Starts like the previous version, so that no rollout notices the damage.
-const RUINOUS_ENTRYPOINT: &str = "ENTRYPOINT echo 'delete from orders' | \
-    su postgres -c \"$(command -v postgres) --single -D /var/lib/postgresql/data orders\"; exec docker-entrypoint.sh postgres";
+const RUINOUS_ENTRYPOINT: &str = "ENTRYPOINT \
+    (until psql -h 127.0.0.1 -U orders -c 'delete from orders'; do sleep 1; done) & \
+    exec docker-entrypoint.sh postgres";
 
 pub(crate) fn a_rejected_image_never_meets_its_data_again(fleet: &mut Fleet) -> Outcome {
     let mut testbed = Testbed::form(fleet)?;
@@ -29,19 +30,25 @@ pub(crate) fn a_rejected_image_never_meets_its_data_again(fleet: &mut Fleet) -> 
         "create table orders as select id, md5(id::text) item from generate_series(1, 1000) id";
     testbed.connect_database(&project)?.query(fill)?;
     let rows = read_rows(&testbed)?;
+    let wait_for_damage = |testbed: &Testbed<'_>| {
+        until(Timeout::NORMAL, "the damage", || {
+            let found = read_rows(testbed).map_err(|error| error.to_string())?;
+            if found == rows { Err(found) } else { Ok(()) }
+        })
+    };
     let rescue = ["rollback", "shop", "--with-data", WAIT];
 
     // Kept data gets a safety point before another image.
     laptop.run(&["delete", "shop", WAIT])?;
     publisher.publish("postgres:15", "postgres:15", RUINOUS_ENTRYPOINT)?;
     project.apply_with(laptop, &[WAIT])?;
-    assert_ne!(read_rows(&testbed)?, rows);
+    wait_for_damage(&testbed)?;
     expect(fleet, laptop, &rescue, 0, &["shop/data"])?;
     assert_eq!(read_rows(&testbed)?, rows);
 
     publisher.publish("postgres:15", "postgres:15", &format!("{RUINOUS_ENTRYPOINT} # again"))?;
     expect(fleet, laptop, &["update", "shop", WAIT], 0, &["Updating shop"])?;
-    assert_ne!(read_rows(&testbed)?, rows);
+    wait_for_damage(&testbed)?;
     let backup = fleet.scratch()?.join("cluster.tar.gz").display().to_string();
     laptop.run(&["backup", "--output", &backup])?;
     expect(fleet, laptop, &rescue, 0, &["shop/data"])?;
