@@ -268,7 +268,10 @@ async fn try_command(
         root.apply(apply.clone()).await.unwrap();
     }
     match command {
-        Command::Rollback => drop(root.apply(plain).await.unwrap()),
+        Command::Rollback => {
+            let allow = vec![jaco_client::Hazard::VolumeDetached];
+            root.apply(Apply { allow, ..plain }).await.unwrap();
+        }
         Command::Start => drop(root.stop(&deployment).await.unwrap()),
         _ => {}
     }

@@ -145,7 +145,8 @@ impl Operator {
                 done.changed.then_some(fact)
             }
             Operation::Rollback(d) => {
-                let done = client.rollback(&of(d).0, None).await?;
+                let allow = [jaco_client::Hazard::VolumeDetached];
+                let (done, _) = client.rollback_with_warnings(&of(d).0, None, &allow).await?;
                 Some(Fact::new(AuditKind::Rollback, [of(d).1, revision(done.revision)]))
             }
             Operation::Restart(d) => {

@@ -89,9 +89,7 @@ fn start_poll(world: &World) {
 
 impl RepoWorkload {
     pub(crate) async fn set_up(world: &mut World, rng: StdRng) -> Checked<Self> {
-        let repo = FollowedRepo(&world.site);
-        repo.add(RepoOptions::new().with_allow_builds(true)).await;
-        repo.label_builders().await;
+        FollowedRepo(&world.site).label_builders().await;
         world.ledger.watch(MAIL);
 
         let forge = world.site.outside.forge.clone();
@@ -103,6 +101,8 @@ impl RepoWorkload {
                 ("blog/compose.yaml", &render_blog(0)),
             ],
         );
+        // A server that has the branches of other workloads must have this one first.
+        FollowedRepo(&world.site).add(RepoOptions::new().with_allow_builds(true)).await;
         start_poll(world);
 
         let releases = [MAIL, "blog"].map(|name| (name, vec![head.id.clone()])).into();

@@ -30,7 +30,9 @@ impl Operator {
             }
         }
         let allows_sharing = layout.allows_sharing || self.ignores_hazards;
-        let allow = if allows_sharing { vec![Hazard::VolumeShared] } else { Vec::new() };
+        // Its layouts swap and drop volumes on purpose.
+        let mut allow = vec![Hazard::VolumeDetached];
+        allow.extend(allows_sharing.then_some(Hazard::VolumeShared));
         let applied = client.apply(jaco_client::Apply { allow, ..apply }).await?;
         let is_blind = applied.warnings.iter().any(|w| w.message.contains("not answer"));
         Ok(if is_blind { Answer::DoneWithoutAllNodes } else { Answer::Done(None) })
