@@ -10,12 +10,15 @@ use std::{
 };
 
 use jaco_control::rpc::Membership;
-use jaco_model::model::{Actor, Intent, PATH_VOLUME_PREFIX, ReplicaId, StorageName};
+use jaco_model::{
+    error::ApiError,
+    model::{Actor, Intent, PATH_VOLUME_PREFIX, ReplicaId, StorageName},
+};
 use jaco_raft::retry::Backoff;
 use jaco_runtime::reconcile::MountedVolumes;
 use jaco_state::{
-    command::{Command, NoteVolumes},
-    state::State,
+    command::{Command, NoteVolumes, RecordVolumes},
+    state::{State, VolumeRecord},
 };
 use tokio::sync::watch;
 
@@ -26,20 +29,27 @@ pub(crate) async fn report_volumes(
 ) {
     let mut state = membership.state.subscribe();
     let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
+    let mut unrecorded = AnonymousVolumes::new();
     loop {
         let newest = state.newest();
         let replicas = changed_volumes(&newest, &membership, &mounted.borrow_and_update());
+        let mut commands = Vec::from_iter(record_left_volumes(&newest, &membership, &unrecorded));
         if !replicas.is_empty() {
-            let actor = Actor::system(Some(membership.name.clone()));
-            let note = NoteVolumes { node: membership.id, replicas, removal: None };
-            let command = Command::NoteVolumes(note);
-            if let Err(error) = membership.submitter.submit(actor, None, command).await {
-                tracing::warn!(%error, "cannot record the volumes of replicas; trying again");
-                tokio::time::sleep(backoff.pause()).await;
-                continue;
-            }
-            backoff.reset();
+            unrecorded.extend(replicas.clone());
+            commands.push(Command::NoteVolumes(NoteVolumes {
+                node: membership.id,
+                replicas,
+                removal: None,
+            }));
         }
+
+        if let Err(error) = submit_all(&membership, commands).await {
+            tracing::warn!(%error, "cannot record the volumes of replicas; trying again");
+            tokio::time::sleep(backoff.pause()).await;
+            continue;
+        }
+        unrecorded.clear();
+        backoff.reset();
         tokio::select! {
             changed = state.changed() => if changed.is_err() { return },
             changed = mounted.changed() => if changed.is_err() { return },
@@ -47,12 +57,43 @@ pub(crate) async fn report_volumes(
     }
 }
 
+/// The anonymous volumes of replicas, by their paths in the container.
+type AnonymousVolumes = BTreeMap<ReplicaId, BTreeMap<String, StorageName>>;
+
+async fn submit_all(membership: &Membership, commands: Vec<Command>) -> Result<(), ApiError> {
+    for command in commands {
+        let actor = Actor::system(Some(membership.name.clone()));
+        membership.submitter.submit(actor, None, command).await?;
+    }
+    Ok(())
+}
+
+/// Returns the command that records the volumes of replicas which have gone before the cluster has
+/// heard of them. Their successors would otherwise start without that data.
+fn record_left_volumes(
+    state: &State,
+    membership: &Membership,
+    unrecorded: &AnonymousVolumes,
+) -> Option<Command> {
+    let node = membership.id;
+    let mut found = Vec::new();
+    for (id, volumes) in unrecorded {
+        if state.replica(id).is_none_or(|replica| replica.intent != Intent::Run) {
+            let rows =
+                volumes.values().map(|name| VolumeRecord::new(name, node, &id.deployment, false));
+            found.extend(rows.map(|row| VolumeRecord { confirmed: true, ..row }));
+        }
+    }
+    let record = RecordVolumes { node, found, confirmed: BTreeMap::new(), is_inventory: false };
+    (!record.found.is_empty()).then_some(Command::RecordVolumes(record))
+}
+
 /// Returns the volumes of this node's replicas that differ from the state.
 fn changed_volumes(
     state: &State,
     membership: &Membership,
     mounted: &BTreeMap<ReplicaId, MountedVolumes>,
-) -> BTreeMap<ReplicaId, BTreeMap<String, StorageName>> {
+) -> AnonymousVolumes {
     let mut changed = BTreeMap::new();
     for (id, volumes) in mounted {
         // The volumes of a scheduled run are removed with it.

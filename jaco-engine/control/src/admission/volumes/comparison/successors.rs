@@ -77,8 +77,15 @@ impl Comparison<'_> {
             Some((next, _)) => format!(", but {next}"),
             None => String::new(),
         };
-        // A rollback may just take away what the undone version has added.
-        let is_harmful = successor.is_some() || self.cause != RevisionCause::Rollback;
+        // A new service may take the data over, and a rollback may just take away what was added.
+        let is_handed_over = self.after.iter().any(|new| {
+            new.overlaps(old)
+                && new.writes()
+                && new.mount.target == *target
+                && !active.services.contains_key(new.service)
+        });
+        let is_harmful =
+            successor.is_some() || !(is_handed_over || self.cause == RevisionCause::Rollback);
         // A service may also give up the volume of a deployment that still uses it.
         let is_own = |record: &VolumeRecord| {
             record.volume.deployment == *self.deployment || self.state.is_abandoned(record)

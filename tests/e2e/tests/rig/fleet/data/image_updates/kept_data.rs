@@ -68,7 +68,7 @@ pub(crate) fn a_rejected_image_never_meets_its_data_again(fleet: &mut Fleet) -> 
         |status: &serde_json::Value| status.to_string().contains("has changed since the backup");
     wait_for_output(&cli, &["status", "shop"], "the hold", is_held)?;
     expect(testbed.fleet, &cli, &["status", "shop"], 0, &["has changed since the backup"])?;
-    assert_mentions(&project.apply_with(&cli, &[WAIT])?, &["keeps its digest"]);
+    assert_mentions(&project.apply_with(&cli, &[WAIT, "-v"])?, &["keeps its digest"]);
     assert_eq!(read_rows(&testbed)?, rows);
     Ok(())
 }
