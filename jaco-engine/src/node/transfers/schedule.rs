@@ -77,7 +77,7 @@ struct ExaminationTrigger {
     progress: Arc<DeploymentProgress>,
     /// The replicas that write to it, with their revisions and generations.
     writers: Vec<(u64, u64)>,
-    /// The last change of the node's condition, which includes that of its disk.
+    /// The last change of the node's condition, including disk faults.
     condition_since: Option<Timestamp>,
 }
 

@@ -25,7 +25,8 @@ impl Site {
 
     /// Takes the disk away from a host that is switched off. The mount points of its projects stay.
     pub async fn unmount_disk(&mut self, at: usize) {
-        let (host, hidden) = (self.locate_host(at), self.locate_unmounted(at));
+        let host = self.locate_host(at);
+        let hidden = self.locate_unmounted(at);
         fs::create_dir_all(&host).expect("the scratch directory has room");
         fs::rename(&host, &hidden).expect("the disk is mounted");
         fs::create_dir(&host).expect("the scratch directory has room");

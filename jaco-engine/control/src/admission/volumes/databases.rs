@@ -223,7 +223,7 @@ pub(super) fn has_database_files(
         || found.any(|volumes| volumes.get(&name).is_some_and(|volume| volume.has_database))
 }
 
-/// Returns whether an image, or the path at which it has some data, is that of a well-known database.
+/// Returns whether a writer's image or mount path identifies a well-known database.
 #[must_use]
 pub fn is_database_writer(writer: &DataWriter) -> bool {
     let is_below =

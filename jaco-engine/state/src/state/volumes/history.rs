@@ -148,8 +148,8 @@ impl DataHistory {
         BTreeMap::from_iter(by_service).into_values().collect()
     }
 
-    /// Returns the images to which the data belongs. A restore may have brought back that of an
-    /// earlier writer.
+    /// Returns the images to which the data belongs. A restore may have brought back an earlier
+    /// writer's data.
     #[must_use]
     pub fn list_matching_images(&self) -> ServiceImages {
         let mut images = self.images.clone();

@@ -148,7 +148,8 @@ async fn an_undelete_names_all_that_it_may_replace_and_no_cache() {
         compose["services"][service] = json!({"image": "app:1", "volumes": [format!("{service}:/{service}")], "deploy": deploy});
         compose["volumes"][service] = json!({});
     }
-    let (compose, rules) = (pinned(compose, "a"), json!({"cache": {"disposable": true}}));
+    let compose = pinned(compose, "a");
+    let rules = json!({"cache": {"disposable": true}});
     let shop = Shop::with(&compose, &rules).await;
     shop.delete(true).await;
     shop.apply(&compose, &rules).await;
