@@ -432,7 +432,11 @@ impl Raft {
     /// [`RaftError::TimedOut`] when a part is still running.
     pub async fn shutdown(&self, timeout: Duration) -> Result<(), RaftError> {
         let deadline = Instant::now() + timeout;
-        let group = tokio::time::timeout(timeout / 2, self.inner.group.shutdown().boxed()).await;
+        // The wait must outlive the time limit. If it were dropped, openraft would never record that
+        // it has stopped, and would panic at the next call.
+        let group = self.inner.group.clone();
+        let stopping = tokio::spawn(async move { group.shutdown().await }.boxed());
+        let group = tokio::time::timeout(timeout / 2, stopping).await;
         // Closing ends writes that wait for space on a full disk, which may be what blocks the
         // group.
         let closed = run_blocking(self.inner.storage.clone(), |storage| storage.close());
