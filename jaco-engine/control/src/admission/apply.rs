@@ -7,17 +7,17 @@ use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
         DeploymentDefinition, DeploymentName, Digest, PreviewSpec, Principal, Sealed,
-        ServiceDefinition, ServiceName, StorageName, Timestamp,
+        ServiceDefinition, ServiceName, StorageName, Timestamp, Volume,
     },
     pb,
 };
 use jaco_state::{
     command::{
-        ApplyDeployment, ApplyWithVolumes, Command, EarlierVersion, Outcome, RecordVolumes,
-        SafetyRequest, bind_to_volumes,
+        ApplyDeployment, ApplyWithVolumes, Command, EarlierVersion, Outcome, SafetyRequest,
+        bind_to_volumes,
     },
     seal::{self, Keyring},
-    state::{InactiveServices, State, VolumeRecord, host_path_name},
+    state::{InactiveServices, State, VolumeRecord, host_path_name, is_host_path},
 };
 use prost::Message as _;
 
@@ -75,6 +75,13 @@ impl AdmittedManifest {
             safety_point: self.safety_point,
             earlier: self.earlier,
         }))
+    }
+    /// Adds the rows of recalled data to its command. `stored` is the state without them.
+    pub(super) fn include_recalled(&mut self, stored: &State, recalled: Vec<VolumeRecord>) {
+        if !recalled.is_empty() {
+            self.basis = self.command.storage_basis(stored);
+            self.found.splice(..0, recalled);
+        }
     }
     /// Compares it with the data that exists. Its images must be final.
     pub(crate) fn compare(
@@ -219,37 +226,30 @@ impl<'a> RequestedManifest<'a> {
         declared.any(|(key, _)| !keys.contains(key.as_str()))
     }
 
-    /// Returns the commands that record the directories again which it mounts, and which
-    /// `delete --volumes` has left on their hosts. Their histories then apply.
-    pub(crate) fn recall_directories(&self, state: &State, facts: &StorageFacts) -> Vec<Command> {
-        let mut commands = Vec::new();
-        for mount in &self.storage.paths {
-            let PathProposal::Host(host, path) = &mount.proposal else { continue };
-            let name = host_path_name(host, path);
-            let Some(node) = state.node_named(host).map(|node| node.id) else { continue };
-            let inventory = facts.inventories.as_ref().and_then(|all| all.get(&node));
-            let Some(lineage) =
-                inventory.and_then(|inventory| inventory.left_directories.get(&name))
-            else {
-                continue;
-            };
+    /// Returns rows for the data that it mounts, and that `delete --volumes` has left in place. Its
+    /// history applies again. `found` has the volumes that the nodes have reported.
+    pub(super) fn recall_data(
+        &self,
+        state: &State,
+        facts: &StorageFacts,
+        found: &[VolumeRecord],
+    ) -> Vec<VolumeRecord> {
+        let directories = self.storage.paths.iter().filter_map(|mount| {
+            let PathProposal::Host(host, path) = &mount.proposal else { return None };
+            let node = state.node_named(host)?.id;
+            let new =
+                VolumeRecord::new(&host_path_name(host, path), node, self.deployment(), false);
+            Some(VolumeRecord { key: mount.path.clone(), ..new })
+        });
+        let volumes = found.iter().filter(|record| !is_host_path(&record.volume.name)).cloned();
 
-            let new = VolumeRecord::new(&name, node, self.deployment(), false);
-            let record = VolumeRecord {
-                key: mount.path.clone(),
-                confirmed: true,
-                lineage: Some(lineage.clone()),
-                ..new
-            };
-            let found = vec![record];
-            commands.push(Command::RecordVolumes(RecordVolumes {
-                node,
-                found,
-                confirmed: BTreeMap::new(),
-                is_inventory: false,
-            }));
-        }
-        commands
+        let recall = |record: VolumeRecord| {
+            let Volume { name, node, .. } = &*record.volume;
+            let lineage = facts.inventories.as_ref()?.get(node)?.left_data.get(name).cloned();
+            let is_left = lineage.is_some() && state.volume_record(name, *node).is_none();
+            is_left.then_some(VolumeRecord { confirmed: true, lineage, ..record })
+        };
+        directories.chain(volumes).filter_map(recall).collect()
     }
 
     /// Lists the sent directories whose files the choice of storage compares, without those that the caller may not read.
@@ -270,7 +270,7 @@ impl<'a> RequestedManifest<'a> {
     }
 
     /// Returns the services of inactive profiles with the request that defines them, if there are any.
-    pub(crate) fn seal_inactive(
+    pub(super) fn seal_inactive(
         &self,
         keyring: &Keyring,
         facts: &StorageFacts,

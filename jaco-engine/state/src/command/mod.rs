@@ -101,7 +101,7 @@ pub use volumes::transfers::{
 };
 pub use volumes::trash::{PurgeVolumes, RecordTrash};
 
-use crate::state::{State, Transaction, row::Row};
+use crate::state::{State, Transaction, VolumeRecord, row::Row};
 use rejection::Rejection;
 use report::ApplyReport as _;
 
@@ -338,6 +338,21 @@ impl State {
             refuse_without_cluster(tx.view())?;
             apply.apply(tx)
         })
+    }
+
+    /// Returns the state with further or changed rows of volumes, as an apply would leave them.
+    #[must_use]
+    pub fn rehearse_records(&self, records: &[VolumeRecord], at: Timestamp) -> State {
+        if records.is_empty() {
+            return self.clone();
+        }
+
+        let actor = Actor::system(None);
+        let mut tx = Transaction::begin(self, self.index() + 1, at, &actor);
+        for record in records {
+            tx.put_volume_record(record.clone());
+        }
+        tx.commit()
     }
 
     /// Commits a change, or only the audit event of its rejection.

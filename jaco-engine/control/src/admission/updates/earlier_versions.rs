@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_model::model::{CopyId, CopyRole, DeploymentName, StorageName, Timestamp};
+use jaco_model::model::{
+    CopyId, CopyRole, DeploymentName, ServiceDefinition, StorageName, Timestamp, Volume,
+};
 use jaco_state::{
     command::{ApplyDeployment, EarlierVersion},
     seal::Keyring,
@@ -22,6 +24,25 @@ pub(super) fn recall_images(state: &State, name: &DeploymentName) -> ServiceImag
 }
 
 impl AdmittedManifest {
+    /// Returns the rows that a new deployment takes over from others, as they would be afterwards.
+    pub(crate) fn list_inherited(&self, state: &State) -> Vec<VolumeRecord> {
+        let name = &self.document.deployment;
+        if state.deployment(name).is_some() || self.is_preview() {
+            return Vec::new();
+        }
+
+        let schedules = self.document.services.values().map(|(schedule, _)| schedule);
+        let written = schedules.flat_map(ServiceDefinition::written_data);
+        let records = written.filter_map(|data| state.used_volume(data));
+        let abandoned = records
+            .filter(|record| record.volume.deployment != *name && state.is_abandoned(record));
+        let inherit = |record: &VolumeRecord| {
+            let volume = Volume { deployment: name.clone(), ..Volume::clone(&record.volume) };
+            VolumeRecord { volume: volume.into(), ..record.clone() }
+        };
+        abandoned.map(inherit).collect()
+    }
+
     /// Returns whether its services write to data that its deployment has had before.
     pub(super) fn has_kept_data(&self, state: &State) -> bool {
         let name = &self.document.deployment;

@@ -26,9 +26,9 @@ pub struct NodeInventory {
     pub volumes: BTreeMap<StorageName, FoundVolume>,
     /// The running containers that the cluster does not manage.
     pub foreign_containers: Vec<ForeignContainer>,
-    /// The lineages of the deployment's host directories that have outlived their rows.
+    /// The lineages of the volumes, and of the deployment's directories, that have outlived their rows.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub left_directories: BTreeMap<StorageName, Lineage>,
+    pub left_data: BTreeMap<StorageName, Lineage>,
     /// True if its engine can mount a path inside a volume.
     pub mounts_subpaths: bool,
     /// True if its disk is so full that it would empty its trash.

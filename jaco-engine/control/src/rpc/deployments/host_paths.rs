@@ -22,6 +22,10 @@ pub(in crate::rpc) async fn ask_nodes(
     membership: &Membership,
     paths: &BTreeSet<String>,
 ) -> PathsOfNodes {
+    if paths.is_empty() {
+        return PathsOfNodes::new();
+    }
+
     let nodes: Vec<_> = membership.state.newest().nodes().cloned().collect();
     let asked = ask_all(&nodes, ANSWER_TIMEOUT, "paths", |node| ask(api, membership, node, paths));
     let answers = asked.await.answers.into_iter();

@@ -76,7 +76,7 @@ impl NodeVolumes {
             |name: &str| state.volume_record(&name.into(), self.membership.id).is_some();
         let volumes = self.runtime.volumes().await?;
         if let Some(deployment) = &query.deployment {
-            inventory.left_directories = self.list_left_directories(&state, deployment, &volumes);
+            inventory.left_data = self.list_left_data(&state, deployment, &volumes);
         }
         for volume in volumes {
             if is_recorded(&volume.name) || !has_random_name(&volume.name) {
@@ -116,31 +116,33 @@ impl NodeVolumes {
         Ok(inventory)
     }
 
-    /// Lists the directories that have lost their rows with a deployment's volumes, and still have files.
-    fn list_left_directories(
+    /// Lists the data that `delete --volumes` has left in place: external volumes, and the
+    /// directories of a deployment that still have files.
+    fn list_left_data(
         &self,
         state: &State,
         deployment: &DeploymentName,
         volumes: &[EngineVolume],
     ) -> BTreeMap<StorageName, Lineage> {
-        let store = volumes.iter().find(|volume| {
-            volume.name == format!("{COPIES_VOLUME_PREFIX}{}", self.membership.cluster)
-        });
-        let Some(store) = store.and_then(|store| store.path.as_ref()) else {
-            return BTreeMap::new();
+        let find = |name: &str| volumes.iter().find(|volume| volume.name == name);
+        let store = find(&format!("{COPIES_VOLUME_PREFIX}{}", self.membership.cluster));
+        let locate_mark = |DataHistory { volume, location, .. }: &DataHistory| {
+            if !location.starts_with('/') {
+                return find(location)?.lineage_file.clone();
+            }
+            let is_left = volume.deployment == *deployment && has_files(location).ok()?;
+            let store = store.filter(|_| is_left)?.path.as_ref()?;
+            Some(locate_directory_mark(store, &volume.name))
         };
 
         let left = state.data_histories().filter(|history| {
-            history.volume.deployment == *deployment
-                && history.node == self.membership.name
-                && history.location.starts_with('/')
+            history.node == self.membership.name
                 && !history.is_forgotten
                 && state.volume(&history.volume.name).is_none()
                 && state.find_last_history(&history.volume.name) == Some(history)
-                && has_files(&history.location).unwrap_or_default()
         });
         let describe = |history: &DataHistory| {
-            let mark = Mark::read(&locate_directory_mark(store, &history.volume.name)).ok()??;
+            let mark = Mark::read(&locate_mark(history)?).ok()??;
             (mark.lineage.id == history.lineage)
                 .then(|| (history.volume.name.clone(), mark.lineage))
         };

@@ -216,6 +216,7 @@ impl State {
             let is_borrowed = active.is_some_and(|active| {
                 let mut specs = active.volumes.values();
                 find_policy(active, name).is_none_or(|policy| *policy == CopyPolicy::default())
+                    && service.schedule.updates.safety_point != Some(true)
                     && specs.any(|spec| spec.external && spec.engine_name == *name)
             });
             service.schedule.written_data().contains(&name)
