@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
     os::unix::fs::MetadataExt as _,
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::UNIX_EPOCH,
 };
 
@@ -60,6 +60,13 @@ impl EngineVolume {
         let device = PathBuf::from(self.options.get("device")?);
         let is_bound = is_local && binds_host_directory(&self.options);
         (is_bound && device.is_absolute() && device.is_dir()).then_some(device)
+    }
+
+    /// Returns whether a node has marked it. A later volume of the same name has no mark.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_marked(&self) -> bool {
+        self.lineage_file.as_deref().is_some_and(Path::exists)
     }
 
     /// Returns whether the volume cannot show the lineage with this id, which was marked on it.

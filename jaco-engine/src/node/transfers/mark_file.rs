@@ -26,6 +26,12 @@ pub(in crate::node) fn locate_directory_mark(store: &Path, name: &StorageName) -
     store.join(format!("{}.mark", Digest::of(name.as_bytes()).short()))
 }
 
+/// Returns the file that exists while the data of a host's directory is elsewhere. The directory
+/// stays in place, so that a restored cluster would take it for the data.
+pub(super) fn locate_replacement_note(store: &Path, name: &StorageName) -> PathBuf {
+    locate_directory_mark(store, name).with_extension("replaced")
+}
+
 impl Mark {
     pub(in crate::node) fn write(&self, file: &Path) -> io::Result<()> {
         let mut lines = vec![self.lineage.id.clone(), serde_json::json!(self.lineage).to_string()];

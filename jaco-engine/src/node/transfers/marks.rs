@@ -17,7 +17,7 @@ use super::{
     NodeTransfers,
     error::TransferError,
     examination::{Circumstances, FoundDirectory, Storage, Verdict, contradicts, judge},
-    mark_file::{Mark, locate_directory_mark},
+    mark_file::{Mark, locate_directory_mark, locate_replacement_note},
 };
 use crate::node::containers::volumes::inventory::has_files;
 
@@ -84,6 +84,28 @@ fn locate_mark(
     volume.and_then(|volume| volume.lineage_file.clone()).or_else(in_store)
 }
 
+fn concerns_directory(record: &VolumeRecord) -> bool {
+    record.directory.is_some() || record.is_replaced_path()
+}
+
+/// Notes on disk whether a transfer has replaced the directory of a row. Returns true if a restored
+/// state lacks that.
+fn follow_replacement(record: &VolumeRecord, store: &Path) -> io::Result<bool> {
+    let note = locate_replacement_note(store, &record.volume.name);
+    let is_noted = note.try_exists()?;
+    let is_replaced = record.spare || record.is_replaced_path();
+    if record.check != RestoreCheck::Passed {
+        return Ok(is_noted && !is_replaced);
+    }
+
+    if is_replaced && !is_noted {
+        jaco_durable::write_file(&note, 0o600, b"")?;
+    } else if is_noted && !is_replaced {
+        jaco_durable::remove_file(&note)?;
+    }
+    Ok(false)
+}
+
 /// Returns whether the history on a disk has changes that a restored state lacks. The state's
 /// position also rises when it selects a spare, so the last writers count too.
 fn knows_more(found: &DataHistory, known: &DataHistory) -> bool {
@@ -118,7 +140,7 @@ impl NodeTransfers {
             return Ok(());
         }
 
-        let has_directory = records.iter().any(|record| record.directory.is_some());
+        let has_directory = records.iter().any(|record| concerns_directory(record));
         // The marks of directories are in the store.
         let mut store = None;
         if has_directory {
@@ -172,13 +194,17 @@ impl NodeTransfers {
         let recorded = record.data_lineage();
         let file = locate_mark(record, volume, store);
         let mut mark = file.as_deref().map(Mark::read).transpose()?.flatten();
-        let storage = if is_absent {
+        let is_left_behind = match store {
+            Some(store) if concerns_directory(record) => follow_replacement(record, store)?,
+            _ => false,
+        };
+        let storage = if is_absent || is_left_behind {
             Storage::Absent
         } else {
             inspect(&record.location(), volume, mark.as_ref())?
         };
 
-        let mut finding = VolumeFinding::new(record);
+        let mut finding = VolumeFinding { is_ahead: is_left_behind, ..VolumeFinding::new(record) };
         match judge(record, storage, Circumstances::new(state, record)) {
             Verdict::Mark => {
                 if let Some(file) = &file {

@@ -23,6 +23,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{NodeTransfers, sweep_log::SweepLog};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The time between two looks at a directory that is missing.
+const DIRECTORY_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const COPY_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// The time after which a failure that usually passes, as during an election, is logged.
@@ -67,6 +69,7 @@ struct ExaminationTrigger {
     name: StorageName,
     lineage: String,
     is_marked: bool,
+    is_spare: bool,
     /// True if a replica that mounts it misses some volume. The agent looks before each start.
     is_suspect: bool,
     has_directory: bool,
@@ -116,6 +119,7 @@ impl ExaminationTrigger {
         Self {
             name,
             is_marked: record.is_marked,
+            is_spare: record.spare,
             is_suspect,
             has_directory: record.directory.is_some(),
             check: record.check,
@@ -130,7 +134,12 @@ impl ExaminationTrigger {
 }
 
 /// The volumes that this process has examined.
-type ExaminedVolumes = BTreeSet<ExaminationTrigger>;
+#[derive(Default)]
+struct ExaminedVolumes {
+    triggers: BTreeSet<ExaminationTrigger>,
+    /// The time of the last look at the directories that are missing.
+    awaited_at: Option<Instant>,
+}
 
 impl NodeTransfers {
     /// Runs until the state machine stops, or this node is no longer a member.
@@ -139,7 +148,7 @@ impl NodeTransfers {
         let mut swept = None;
         let mut sweep_log = SweepLog::default();
         let mut trash = TrashUpkeep::default();
-        let mut examined = ExaminedVolumes::new();
+        let mut examined = ExaminedVolumes::default();
         let mut check_copies_at = Instant::now();
         loop {
             // The first backup must know which volumes cannot be copied.
@@ -197,7 +206,7 @@ impl NodeTransfers {
     /// Examines the volumes whose rows are new to this process. Returns false if that must be repeated.
     async fn examine_changed(&self, state: &State, examined: &mut ExaminedVolumes) -> bool {
         let mut deployments = BTreeMap::new();
-        let mut current = ExaminedVolumes::new();
+        let mut current = BTreeSet::new();
         let records = self.list_examinable(state);
         for record in &records {
             let owner = &record.volume.deployment;
@@ -207,19 +216,23 @@ impl NodeTransfers {
             current.insert(ExaminationTrigger::from_state(state, record, Arc::clone(progress)));
         }
 
-        let mut changed =
-            BTreeSet::from_iter(current.difference(examined).map(|trigger| &trigger.name));
+        let mut changed = BTreeSet::from_iter(
+            current.difference(&examined.triggers).map(|trigger| &trigger.name),
+        );
         // Nothing in the state changes when somebody fills a directory or mounts its disk.
         let is_awaited = |record: &&VolumeRecord| record.directory.is_some() && !record.has_data();
         let awaited = Vec::from_iter(records.into_iter().filter(is_awaited));
-        changed.extend(awaited.iter().map(|record| &record.volume.name));
+        if examined.awaited_at.is_none_or(|at| at.elapsed() >= DIRECTORY_CHECK_INTERVAL) {
+            examined.awaited_at = Some(Instant::now());
+            changed.extend(awaited.iter().map(|record| &record.volume.name));
+        }
         if !changed.is_empty()
             && let Err(error) = self.examine(|record| changed.contains(&record.volume.name)).await
         {
             tracing::debug!(%error, "cannot examine the volumes");
             return false;
         }
-        *examined = current;
+        examined.triggers = current;
         awaited.is_empty()
     }
 

@@ -71,7 +71,7 @@ impl NodeTransfers {
     fn owns(&self, record: &VolumeRecord, volume: &EngineVolume) -> bool {
         let is_own = match volume.labels.get(label::CLUSTER) {
             Some(cluster) => *cluster == self.membership.cluster.to_string(),
-            None => has_random_name(&volume.name),
+            None => has_random_name(&volume.name) || volume.is_marked(),
         };
         is_own || record.adopted || record.is_replaced_path()
     }

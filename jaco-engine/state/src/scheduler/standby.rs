@@ -227,7 +227,9 @@ impl SourceView<'_> {
                 service.map_or(replica.has_ended(), |planned| planned.schedule.has_ended(replica));
             replica.intent == Intent::Run && !has_ended && state.writes_to(replica, &copy.volumes)
         };
-        if own.condition == NodeCondition::Degraded {
+        // Without failover, services stay on a failed disk, from which they may still read.
+        let leaves_disk = state.has_failed_disk(own) && copy.standby.fence_delay.is_some();
+        if own.condition == NodeCondition::Degraded || leaves_disk {
             Some(StopCause::EngineDown)
         } else if find_missing(state, &copy.volumes).is_some() {
             // Without failover, the other services of the group keep running and restarting.

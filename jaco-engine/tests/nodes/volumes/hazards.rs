@@ -217,6 +217,19 @@ async fn a_project_in_a_directory_of_the_same_name_does_not_replace_another() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_project_with_the_same_names_but_other_images_does_not_get_the_data() {
+    let site = Site::start(&["a"]).await;
+    let render = |image: &str, path: &str| {
+        format!(
+            "services: {{db: {{image: '{image}', volumes: ['data:{path}']}}}}\nvolumes: {{data: {{}}}}\n"
+        )
+    };
+    Project::new("deploy", &render("shop:1", "/shop")).deploy(&site.laptop).await;
+    let refusal = Project::new("deploy", &render("blog:1", "/blog")).refusal(&site.laptop).await;
+    assert_eq!(Hazard::from_error(&refusal), [Hazard::ProjectReplaced]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_rollback_returns_to_a_volume_that_another_deployment_has_taken() {
     let site = Site::start(&["a"]).await;
     let production = Project::new("shop", &database("name: orders"));

@@ -324,19 +324,11 @@ impl SharedEngine {
     }
 
     /// Removes the volumes that the assignment lists for removal. A volume of another owner is not touched and counts
-    /// as gone. A volume without a label belongs to JACO when the engine chose its name.
+    /// as gone.
     async fn remove_volumes_to_go(&self, a: &Assignment) -> Result<VolumeRemovals, RuntimeError> {
         let mut removals = VolumeRemovals::default();
         for name in &a.remove_volumes {
-            let ours = match self.runtime.volume(name).await? {
-                Some(v) => {
-                    let cluster = v.labels.get(label::CLUSTER);
-                    cluster == Some(&a.cluster.to_string())
-                        || (cluster.is_none() && is_anonymous(name))
-                }
-                None => false,
-            };
-            if ours {
+            if self.owns_volume(a, name).await? {
                 match self.runtime.remove_volume(name).await {
                     Ok(()) => tracing::info!(volume = name, "removed volume"),
                     Err(error) if error.is_not_found() => {}
@@ -351,6 +343,21 @@ impl SharedEngine {
             removals.gone.insert(name.clone());
         }
         Ok(removals)
+    }
+
+    /// Returns whether the engine has a volume of this name that the cluster has created.
+    async fn owns_volume(&self, a: &Assignment, name: &str) -> Result<bool, RuntimeError> {
+        let Some(volume) = self.runtime.volume(name).await? else { return Ok(false) };
+        if let Some(cluster) = volume.labels.get(label::CLUSTER) {
+            return Ok(*cluster == a.cluster.to_string());
+        }
+        if is_anonymous(name) {
+            return Ok(true);
+        }
+
+        // After a power cut, the engine finds a directory again whose labels it had deleted.
+        let volumes = self.runtime.volumes().await?;
+        Ok(volumes.iter().any(|volume| volume.name == name && volume.is_marked()))
     }
 }
 

@@ -29,6 +29,14 @@ impl FakeRuntime {
         self.lock().disk_fault = fault;
         self
     }
+    /// Takes the labels from a volume, like an engine that has found only its directory.
+    #[doc(hidden)]
+    pub fn forget_volume_labels(&self, name: &str) -> &Self {
+        if let Some(volume) = self.lock().volumes.get_mut(name) {
+            volume.labels.clear();
+        }
+        self
+    }
     /// Returns the mounts that a container was created with. `id` is an id or a name.
     #[must_use]
     pub fn mounts(&self, id: &str) -> Vec<Mount> {

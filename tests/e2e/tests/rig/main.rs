@@ -165,6 +165,7 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     monitoring::a_lost_node_causes_two_mails_and_an_alert,
     data::a_move_survives_a_fault_in_every_phase,
     data::a_failover_does_not_begin_on_a_useless_disk,
+    data::a_database_leaves_a_disk_that_has_failed,
     data::the_host_of_the_example_stack_is_replaced,
     data::copies_stay_inside_their_volume_and_always_thaw,
     data::tasks_restore_and_repair_a_database_and_leave_nothing,

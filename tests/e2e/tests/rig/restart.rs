@@ -1,6 +1,6 @@
 //! Tests that containers keep running when the daemon or the engine restarts.
 
-use std::{collections::BTreeSet, fs, process::Command, time::Duration};
+use std::{collections::BTreeSet, fs, path::Path, process::Command, time::Duration};
 
 use jaco_e2e::{Bench, Outcome, observe};
 use jaco_harness::{Binaries, NodeOptions, Run as _, Timeout, until};
@@ -61,6 +61,7 @@ pub(crate) fn restarts_and_upgrades_leave_containers_alone(bench: &mut Bench) ->
     let node = bench.node_mut();
     *node.binaries_mut() = Binaries { jacod: new, ..present };
     node.start()?;
+    wait_for_history(bench)?;
     settle(bench, &before)?;
     // The command line can be of an earlier version, too.
     bench.node_mut().binaries_mut().jaco = earlier.jaco;
@@ -69,6 +70,18 @@ pub(crate) fn restarts_and_upgrades_leave_containers_alone(bench: &mut Bench) ->
     let status = bench.cli().json(&["get", "deployments"])?;
     assert_eq!(status[0]["revision"], 1, "{status}");
     bench.cli().run(&["apply", &data.manifest(), "--wait=60s"])?;
+    Ok(())
+}
+
+/// Waits until the mark of the volume of `data` has its third line, the history of the data.
+fn wait_for_history(bench: &Bench) -> Outcome {
+    let id = bench.container("data")?.id;
+    let source = bench.engine().docker(&["inspect", "-f", "{{(index .Mounts 0).Source}}", &id])?;
+    let file = Path::new(source.trim()).with_file_name("jaco-lineage");
+    until(Timeout::NORMAL, "the history of the volume", || {
+        let mark = fs::read_to_string(&file).map_err(|error| error.to_string())?;
+        if mark.lines().count() == 3 { Ok(()) } else { Err(mark) }
+    })?;
     Ok(())
 }
 

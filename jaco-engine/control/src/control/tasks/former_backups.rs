@@ -113,7 +113,7 @@ impl Task for FormerBackups {
 
             self.propose.propose(None, Command::RecordFormerBackups(record.clone())).await?;
             let volumes = Vec::from_iter(changes.iter().map(|status| &status.volume.id));
-            tracing::info!(?volumes, "found backups that are newer than the cluster's own");
+            tracing::info!(?volumes, "the repositories have other backups than the cluster knew");
         }
         Ok(Some(self.search_at))
     }

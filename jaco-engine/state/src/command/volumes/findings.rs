@@ -163,8 +163,11 @@ pub(in crate::command) fn accept_newer_data(tx: &mut Transaction<'_>, name: &Dep
         return;
     }
 
-    while let Some(record) = tx.view().find_volume_ahead(name).cloned() {
-        tx.put_volume_record(VolumeRecord { check: RestoreCheck::Passed, ..record });
+    // No revision fits a directory whose data is elsewhere.
+    let own = state.volume_records().filter(|row| row.volume.deployment == *name && !row.spare);
+    for record in own.filter(|record| record.check == RestoreCheck::Ahead && record.has_data()) {
+        let check = RestoreCheck::Passed;
+        tx.put_volume_record(VolumeRecord { check, ..VolumeRecord::clone(record) });
     }
     // The replicas that have waited must not start with the version that did not fit.
     let is_held = |replica: &Replica| {

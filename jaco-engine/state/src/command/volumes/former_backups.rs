@@ -14,7 +14,7 @@ use jaco_model::{
 use super::transfers::backups::set_newest;
 use crate::{
     command::{Outcome, rejection::Rejection},
-    state::{State, Transaction, first_position, row::Row},
+    state::{Rules, State, Transaction, first_position, row::Row},
 };
 
 /// Updates the results of backups from what the repositories have.
@@ -77,6 +77,10 @@ impl RecordFormerBackups {
             }
         }
 
+        if let Some(own) = own.filter(|own| has_lost_newest(state, &old, own)) {
+            set_newest(state, &mut status, own, own.find_volume(name)?);
+        }
+
         // The list lacks the repositories that could not be read, so it takes nothing back.
         let known_at = old.successor.as_ref().map(|known| known.taken_at);
         if let Some(found) = find_successor(&history, name, &data)
@@ -93,6 +97,18 @@ impl RecordFormerBackups {
         }
         Ok(Outcome::Done)
     }
+}
+
+/// Returns whether the backup in a restored status has been deleted since, because its repository
+/// has only an older one of the same data.
+fn has_lost_newest(state: &State, status: &VolumeBackupStatus, newest: &VolumeBackup) -> bool {
+    let Some(covered) = &status.coverage else { return false };
+    let is_same_data = covered.lineage == newest.lineages.of(&status.volume.name).id;
+    let is_same_repository =
+        (&status.node, &status.repository) == (&newest.node, &newest.repository);
+    let is_missing =
+        status.taken_at.is_some_and(|at| newest.taken_at < at && at < state.restored_at());
+    state.follows(Rules::V0_1_4) && is_same_data && is_same_repository && is_missing
 }
 
 fn find_volume(state: &State, name: &StorageName) -> Option<VolumeRef> {

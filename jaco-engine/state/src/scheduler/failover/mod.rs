@@ -28,6 +28,8 @@ pub enum Outage {
     Node(NodeId, Timestamp),
     /// The volume with this name has vanished.
     Volume(String),
+    /// The engine of a node has a disk that has failed.
+    Disk(NodeId),
 }
 
 /// Returns for how long this node has known of an outage.
@@ -41,8 +43,9 @@ pub fn list_outages(state: &State) -> BTreeSet<Outage> {
         .volume_records()
         .filter(|record| !record.spare && record.condition == StorageCondition::Missing)
         .map(|record| Outage::Volume(record.volume.name.to_string()));
+    let disks = state.nodes().filter(|node| state.has_failed_disk(node));
 
-    nodes.chain(missing).collect()
+    nodes.chain(missing).chain(disks.map(|node| Outage::Disk(node.id))).collect()
 }
 
 /// Returns the outage that keeps services from volumes of a node.
@@ -50,6 +53,9 @@ pub fn list_outages(state: &State) -> BTreeSet<Outage> {
 pub fn find_outage(state: &State, volumes: &[VolumeRef], node: &Node) -> Option<Outage> {
     if !node.condition.holds_replicas() {
         return Some(Outage::Node(node.id, node.condition_since));
+    }
+    if !volumes.is_empty() && state.has_failed_disk(node) {
+        return Some(Outage::Disk(node.id));
     }
     find_missing(state, volumes).map(|volume| Outage::Volume(volume.name.to_string()))
 }
@@ -300,7 +306,7 @@ pub fn find_automatic_policy(
     (may_be_updated || refuse_older_data(state, copy, source, now).is_none()).then_some(policy)
 }
 
-/// Returns whether a node whose engine is down is about to bring a copy up to date.
+/// Returns whether a node whose engine or disk has failed is about to bring a copy up to date.
 fn expects_final_update(state: &State, copy: &VolumeCopy, source: &Node) -> bool {
     let is_over = match state.writer_status(copy) {
         WriterStatus::Stopped { is_copied: true, .. } => true,
@@ -310,7 +316,7 @@ fn expects_final_update(state: &State, copy: &VolumeCopy, source: &Node) -> bool
         _ => false,
     };
 
-    source.condition == NodeCondition::Degraded
+    (source.condition == NodeCondition::Degraded || state.has_failed_disk(source))
         && !is_over
         && find_missing(state, &copy.volumes).is_none()
 }

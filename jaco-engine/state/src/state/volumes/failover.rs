@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use jaco_model::model::{
-    CopyRole, FailoverPolicy, Node, NodeId, Replica, ReplicaId, Span, StorageName, VolumeCopy,
-    VolumeRef, WriterStatus,
+    CopyRole, DiskFault, DiskFaultKind, FailoverPolicy, Node, NodeDisk, NodeId, Replica, ReplicaId,
+    Span, StorageName, VolumeCopy, VolumeRef, WriterStatus,
 };
 
 use crate::state::{Rules, State, Transfer, VolumeRecord};
@@ -15,6 +15,15 @@ impl State {
         let is_possible =
             copy.role == CopyRole::Standing && self.nodes().count() >= FailoverPolicy::MIN_NODES;
         is_possible.then(|| self.copy_policy(&copy.volumes).failover)?
+    }
+
+    /// Returns whether a node is up, but its engine has a disk that has failed.
+    pub fn has_failed_disk(&self, node: &Node) -> bool {
+        let has_failed =
+            |fault: DiskFault| fault.kind == DiskFaultKind::Failed && fault.disk != NodeDisk::Data;
+        self.follows(Rules::V0_1_4)
+            && node.condition.holds_replicas()
+            && node.disk_fault().is_some_and(has_failed)
     }
 
     /// Returns the node that has the volumes of a standing copy.

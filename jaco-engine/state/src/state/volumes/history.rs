@@ -13,6 +13,7 @@ use jaco_model::{
     model::{
         CopyId, CopyPolicy, DeploymentName, Identity, Lineage, Node, NodeCondition, NodeName,
         Replica, ServiceName, StorageName, Timestamp, TransferKind, VolumeBackupStatus, VolumeRef,
+        transferred_volume_name,
     },
 };
 use prost::Message as _;
@@ -223,6 +224,28 @@ impl State {
             .filter(|row| !row.spare && row.check != RestoreCheck::Passed)
     }
 
+    fn describe_ahead(&self, record: &VolumeRecord) -> String {
+        let id = self.volume_id(record);
+        let change = format!(
+            "a decision: {id} has changed since the backup from which the cluster was restored"
+        );
+        if record.has_data() {
+            return format!("{change}, and may not fit this version");
+        }
+
+        // The restored state does not know that this volume stands for the directory.
+        let moved = StorageName::from(transferred_volume_name(&record.volume.name));
+        match self.used_volume(&moved).filter(|_| moved != record.volume.name) {
+            Some(moved) => {
+                let source = self.volume_id(moved);
+                format!("{change}; `jaco volume clone {source} {id}` gives it its newer data")
+            }
+            None => {
+                format!("{change}, and its data is not on {}", self.node_name(record.volume.node))
+            }
+        }
+    }
+
     /// Returns what a replica of a restored cluster waits for, because its data may be newer than
     /// the state.
     pub fn find_restore_hold(&self, replica: &Replica) -> Option<String> {
@@ -230,11 +253,7 @@ impl State {
             return None;
         }
         if let Some(record) = self.find_volume_ahead(&replica.id.deployment) {
-            return Some(format!(
-                "a decision: {} has changed since the backup from which the cluster was restored, \
-                 and may not fit this version",
-                self.volume_id(record)
-            ));
+            return Some(self.describe_ahead(record));
         }
 
         let mut due = self.list_unchecked().filter(|record| {

@@ -1,6 +1,6 @@
 //! Tests directories of a node, and disks that are not mounted.
 
-use jaco_client::{MoveOptions, PromoteOptions};
+use jaco_client::{CloneOptions, MoveOptions, PromoteOptions};
 use jaco_manifest::{ResolveOptions, Source};
 use jaco_model::model::CopyRole;
 use jaco_sim::world::data::manifest::resolve_in;
@@ -157,4 +157,57 @@ async fn a_directory_that_a_deletion_has_left_remembers_its_image() {
     fs::remove_dir_all(shop.locate_directory()).unwrap();
     let applied = shop.apply_at_home("postgres:15", &json!({})).await.unwrap();
     assert!(!applied.warnings.iter().any(|warning| warning.is_about_data()), "{applied:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_apply_does_not_recall_a_directory() {
+    let shop = Shop::with_directory("postgres:16", &json!({})).await;
+    shop.delete(true).await;
+    shop.apply_at_home("postgres:15", &json!({})).await.unwrap_err();
+    assert_eq!(shop.site.state().volumes().count(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restored_cluster_does_not_start_on_a_directory_that_a_transfer_has_replaced() {
+    for is_moved in [true, false] {
+        let mut shop = Shop::with_directory("postgres:15", &json!({})).await;
+        shop.back_up(DATA).await;
+        let backup = shop.site.back_up_cluster().unwrap();
+        if is_moved {
+            let options = MoveOptions::new().with_target_node(host_name(2));
+            shop.finish(shop.volume(DATA).start_move(&options).await).await;
+        } else {
+            shop.restore(DATA).await;
+        }
+        shop.write(DATA, "newer rows");
+
+        shop.restore_cluster(backup, &[]).await;
+        shop.wait_for_reason("jaco volume clone").await;
+        sleep(Duration::from_mins(2)).await;
+        let problems = format!("{:?}", shop.client().problems().await.unwrap());
+        let (_, hint) = problems.split_once("`jaco volume clone ").unwrap();
+        let (source, _) = hint.split_once(' ').unwrap();
+
+        let options = CloneOptions::new().with_allowed([Hazard::VolumeReplaced]);
+        shop.finish(shop.volume(DATA).start_clone_from(source, &options).await).await;
+        assert_eq!(shop.read(DATA), "newer rows");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_that_is_bound_to_an_empty_mount_point_is_not_the_data() {
+    let mut shop = Shop::start().await;
+    let directory = shop.locate_directory();
+    fs::create_dir_all(&directory).unwrap();
+    fs::write(directory.join("file"), "rows").unwrap();
+    let mut compose = pinned(database(&["data"]), "b");
+    let options = json!({"type": "none", "o": "bind", "device": directory});
+    compose["volumes"]["data"] = json!({"driver_opts": options});
+    shop.apply(&compose, &json!({"data": {"copy": "10s"}})).await;
+    sleep(Duration::from_secs(30)).await;
+
+    shop.replace_directory(".gitkeep").await;
+    shop.wait_for_reason("is no longer the directory").await;
+    sleep(Duration::from_mins(2)).await;
+    shop.find_copy_with("rows").await;
 }

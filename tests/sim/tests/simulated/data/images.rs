@@ -2,6 +2,7 @@
 
 use jaco_client::{DataRollbackOptions, MoveOptions, UndeleteOptions, UpdateOptions};
 use jaco_model::model::{CopyRole, Digest};
+use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest, testing::Op};
 
 use super::*;
 
@@ -254,4 +255,99 @@ async fn a_spare_that_a_restored_cluster_selects_is_checked_too() {
     shop.restore_cluster(backup, &[]).await;
     shop.client().adopt_volumes(&[DATA], &moved.to).await.unwrap();
     shop.wait_for_reason("has changed since the backup").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_image_that_moves_its_volume_does_not_start_empty() {
+    let shop = Shop::start().await;
+    for host in shop.site.cluster.hosts() {
+        host.engine().image_declares("wiki:1", "/data").image_declares("wiki:2", "/srv");
+    }
+    let wiki = |image: &str| json!({"services": {"wiki": {"image": image}}});
+    shop.apply(&wiki("wiki:1"), &json!({})).await;
+    shop.write(DATA, "pages");
+
+    shop.try_apply("shop", &wiki("wiki:2"), &json!({}), &[]).await.unwrap();
+    shop.wait_for_reason("would start without the data at /data").await;
+    sleep(Duration::from_mins(10)).await;
+    assert!(format!("{:?}", shop.client().problems().await.unwrap()).contains("/srv"));
+
+    shop.client().rollback(&name("shop"), None).await.unwrap();
+    shop.settle().await;
+    assert_eq!(shop.read(DATA), "pages");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_that_the_backup_has_only_planned_is_not_created_beside_its_data() {
+    for target in 0..3 {
+        let mut shop = Shop::start().await;
+        let set_delay = |shop: &Shop, delay| {
+            for host in shop.site.cluster.hosts() {
+                host.engine().delay(Op::CreateVolume, delay);
+            }
+        };
+        set_delay(&shop, Duration::from_secs(5));
+        shop.try_apply("shop", &database(&["data"]), &json!({}), &[]).await.unwrap();
+        shop.wait_until("the plan", |state| state.volumes().count() == 1).await;
+        let backup = shop.site.back_up_cluster().unwrap();
+        set_delay(&shop, Duration::ZERO);
+        shop.settle().await;
+        shop.write(DATA, "rows");
+        if shop.locate(DATA).0 != target {
+            let options = MoveOptions::new().with_target_node(host_name(target));
+            shop.finish(shop.volume(DATA).start_move(&options).await).await;
+        }
+
+        shop.restore_cluster(backup, &[]).await;
+        shop.settle().await;
+        assert_eq!(shop.read(DATA), "rows", "on host {target}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_external_volume_remembers_its_image_after_its_deployment_is_deleted() {
+    let shop = Shop::start().await;
+    let request = VolumeRequest { name: "tables".to_owned(), ..VolumeRequest::default() };
+    shop.site.cluster.host(1).engine().create_volume(&request).await.unwrap();
+    let mut compose = with_image(database(&["data"]), "acme/postgres:16");
+    compose["volumes"]["data"] = json!({"name": "tables", "external": true});
+    shop.apply(&compose, &json!({})).await;
+    shop.write(DATA, "rows");
+    shop.delete(true).await;
+
+    let older = with_image(compose.clone(), "acme/postgres:15");
+    for deployment in ["shop", "store"] {
+        let result = shop.try_apply(deployment, &older, &json!({}), &[]).await;
+        assert_asks(result, Hazard::ImageDowngraded, "acme/postgres:16");
+    }
+    shop.apply(&compose, &json!({})).await;
+    assert_eq!(shop.read(DATA), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn renamed_data_keeps_its_rejected_builds_and_gets_a_safety_point() {
+    for is_rejected in [true, false] {
+        let shop = Shop::with_rows().await;
+        if is_rejected {
+            shop.ruin().await;
+            shop.roll_back_with_data().await;
+        } else {
+            shop.publish("acme/postgres:15", "bad");
+        }
+        shop.delete(false).await;
+
+        let mut compose = database_of(&["data"]);
+        compose["volumes"]["data"] = json!({"name": "jaco_shop_data"});
+        let applied = shop.try_apply("store", &compose, &json!({}), &[]).await.unwrap();
+        shop.settle().await;
+        if is_rejected {
+            assert_warns(&applied, "keeps its digest");
+        } else {
+            shop.write("store/data", "ruins");
+            let options = DataRollbackOptions::new();
+            shop.client().rollback_with_data(&name("store"), &options).await.unwrap();
+            shop.settle().await;
+        }
+        assert_eq!(shop.read("store/data"), "rows");
+    }
 }

@@ -1,6 +1,9 @@
 //! Tests that data keeps its protection and its writer through applies, renames and full disks.
 
-use jaco_client::{ErrorCode, RemoveVolumeOptions, UndeleteOptions};
+use jaco_client::{
+    ErrorCode, ForgetVolumeOptions, Manifest, MoveOptions, RemoveVolumeOptions, TaskOptions,
+    UndeleteOptions,
+};
 use jaco_model::model::{CopyPolicy, CopyRole};
 use jaco_runtime::container::DiskSpace;
 
@@ -169,4 +172,123 @@ async fn an_undeleted_volume_has_its_backups_again() {
 
     let exposure = shop.client().exposure().await.unwrap().volumes.remove(0);
     assert_eq!(exposure.if_node_lost.recovery_point().unwrap().taken_at, backup.taken_at);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_is_refused_if_the_node_cannot_see_the_files() {
+    let shop = Shop::with_data(&json!({})).await;
+    let (_, directory) = shop.locate(DATA);
+    let hidden = directory.with_extension("hidden");
+    fs::rename(&directory, &hidden).unwrap();
+    let error = shop.client().delete(&name("shop"), true).await.unwrap_err();
+    assert!(format!("{error:?}").contains("--purge"), "{error:?}");
+
+    fs::rename(&hidden, &directory).unwrap();
+    shop.delete(true).await;
+    shop.settle().await;
+    assert_eq!(shop.read_copy(&shop.client().trash().await.unwrap()[0]), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_that_has_lost_its_labels_is_still_deleted() {
+    for is_purged in [false, true] {
+        let shop = Shop::with_data(&json!({})).await;
+        let (at, directory) = shop.locate(DATA);
+        shop.delete(false).await;
+        let engine = shop.site.cluster.host(at).engine();
+        engine.forget_volume_labels("jaco_shop_data");
+
+        let options = RemoveVolumeOptions::new();
+        if is_purged {
+            shop.volume(DATA).purge(&options).await.unwrap();
+        } else {
+            shop.volume(DATA).remove(&options).await.unwrap();
+        }
+        shop.wait_until("the removal", |state| state.volumes().count() == 0).await;
+        assert!(!directory.join("file").exists());
+        assert_eq!(shop.client().trash().await.unwrap().is_empty(), is_purged);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn data_on_a_witness_has_a_move_as_its_remedy() {
+    let mut shop = Shop::with_data(&json!({})).await;
+    let node = shop.node_of(DATA);
+    shop.back_up(DATA).await;
+    shop.lose(&node).await;
+    shop.give_up(&node).await;
+    shop.site.join_as(shop.site.find_host(&node), true).await.unwrap();
+    sleep(Duration::from_mins(3)).await;
+
+    let problems = shop.client().problems().await.unwrap();
+    let mut remedies = problems.iter().flat_map(|problem| &problem.remedies);
+    let is_move = |command: &str| command.starts_with("jaco volume move shop/data");
+    assert!(remedies.any(|remedy| is_move(&remedy.command)), "{problems:#?}");
+    shop.finish(shop.volume(DATA).start_move(&MoveOptions::new()).await).await;
+    assert_eq!(shop.read(DATA), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_volume_of_a_task_gets_scheduled_backups() {
+    let mut shop = Shop::start().await;
+    shop.client().set_setting("volume_backup_schedule", "0 3 * * *").await.unwrap();
+    let tool = json!({"image": "app:1", "profiles": ["tools"], "volumes": ["data:/data"]});
+    let services = json!({"web": {"image": "app:1"}, "tool": tool});
+    let compose = json!({"services": services, "volumes": {"data": {}}});
+    let manifest = Manifest::from_text("deployment: shop".to_owned(), compose.to_string());
+    let client = shop.client();
+    client.resolve(&manifest).await.unwrap().deploy(&client).await.unwrap().wait().await.unwrap();
+
+    let mut options = TaskOptions::new(["true"]);
+    options.detach = true;
+    let _task = client.create_task(&name("shop"), &"tool".parse().unwrap(), options).await.unwrap();
+    sleep(Duration::from_mins(1)).await;
+    shop.skip(DAY).await;
+    sleep(Duration::from_mins(1)).await;
+    assert!(!shop.list_backups(DATA).await.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_service_keeps_its_volumes_together_if_one_is_forgotten() {
+    const WAL: &str = "shop/wal";
+    for is_node_lost in [false, true] {
+        let mut shop = Shop::with(&database(&["data", "wal"]), &json!({})).await;
+        shop.write(DATA, "rows");
+        shop.back_up(DATA).await;
+        let node = shop.node_of(DATA);
+        if is_node_lost {
+            shop.lose(&node).await;
+            shop.give_up(&node).await;
+        } else {
+            shop.client().stop(&name("shop")).await.unwrap();
+            shop.wait_until("the stop", |state| state.replicas().count() == 0).await;
+        }
+
+        shop.volume(WAL).forget(&ForgetVolumeOptions::new()).await.unwrap();
+        sleep(Duration::from_secs(30)).await;
+        if is_node_lost {
+            shop.restore(DATA).await;
+        } else {
+            shop.client().start(&name("shop")).await.unwrap();
+            shop.settle().await;
+        }
+        assert_eq!(shop.read(DATA), "rows");
+        assert_eq!(shop.node_of(WAL), shop.node_of(DATA));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_service_does_not_leave_one_volume_behind_if_the_other_is_forgotten() {
+    let mut compose = database(&["data"]);
+    let shop = Shop::with_data(&json!({})).await;
+    compose["services"]["db"]["volumes"] = json!(["data:/data", "/wal"]);
+    shop.apply(&compose, &json!({})).await;
+    shop.write("shop/wal", "log");
+    shop.client().stop(&name("shop")).await.unwrap();
+    shop.wait_until("the stop", |state| state.replicas().count() == 0).await;
+
+    shop.volume(DATA).forget(&ForgetVolumeOptions::new()).await.unwrap();
+    shop.client().start(&name("shop")).await.unwrap();
+    shop.settle().await;
+    assert_eq!(shop.read("shop/wal"), "log");
 }

@@ -287,3 +287,18 @@ async fn a_restore_of_the_replaced_data_names_the_backup_of_its_successor() {
     let option = format!("`--at {}`", successor.taken_at);
     assert!(plan.warnings.iter().any(|warning| warning.contains(&option)), "{:?}", plan.warnings);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_restored_cluster_does_not_count_a_backup_that_was_deleted_since() {
+    let mut shop = Shop::with(&database(&["data"]), &json!({})).await;
+    shop.write("shop/data", "rows");
+    let older = shop.back_up("shop/data").await;
+    let newer = shop.back_up("shop/data").await;
+    let backup = shop.site.back_up_cluster().unwrap();
+    shop.volume("shop/data").remove_backup(&newer.backup_id()).await.unwrap();
+
+    shop.restore_cluster(backup, &[]).await;
+    sleep(Duration::from_mins(1)).await;
+    let exposure = shop.client().exposure().await.unwrap().volumes.remove(0);
+    assert_eq!(exposure.if_node_lost.recovery_point().unwrap().taken_at, older.taken_at);
+}

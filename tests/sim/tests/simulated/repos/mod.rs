@@ -2,6 +2,7 @@
 
 mod builds;
 mod harm;
+mod month;
 mod permissions;
 mod pitfalls;
 mod previews;

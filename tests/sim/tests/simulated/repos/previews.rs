@@ -108,3 +108,25 @@ async fn following_a_branch_does_not_delete_its_preview_unasked() {
     git.pass(POLLS).await;
     assert_eq!(client.repos().await.unwrap()[0].problem, None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_restored_cluster_does_not_purge_a_stack_that_has_taken_the_name_of_a_preview() {
+    const STAGING: &str = "shop-staging";
+    let mut git = start(RepoOptions::new().with_previews(["staging"]), &[(SHOP, DATABASE)]).await;
+    push_branch(&git, "staging", &[]).await;
+    git.pass(POLLS).await;
+    let backup = git.site.back_up_cluster().unwrap();
+
+    git.forge.reset("staging", None);
+    git.pass(POLLS).await;
+    push(&git, &[("shop-staging/compose.yaml", DATABASE)]).await;
+    assert_state(&git, STAGING, StackState::Deployed, "");
+    std::fs::write(locate_order(&git, STAGING), "1").unwrap();
+    git.pass(POLLS).await;
+
+    git.restore_from(backup).await;
+    git.site.client().sync_repo(&git.repo, &SyncOptions::new()).await.unwrap();
+    git.pass(3 * POLLS).await;
+    assert_state(&git, STAGING, StackState::Deployed, "");
+    assert_eq!(std::fs::read_to_string(locate_order(&git, STAGING)).unwrap(), "1");
+}

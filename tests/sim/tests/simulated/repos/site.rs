@@ -6,7 +6,7 @@ use jaco_client::{RepoOptions, SyncOptions};
 use jaco_git::testing::FakeForge;
 use jaco_model::model::{ClusterProblem, RepoName, StackStatus};
 use jaco_sim::{
-    site::{Site, SitePlan},
+    site::{ClusterBackup, Site, SitePlan},
     upgrade::UpgradePlan,
     workloads::{
         named,
@@ -90,7 +90,10 @@ impl RepoSite {
 
     /// Restores the cluster from a new backup, and joins the other hosts.
     pub(super) async fn restore(&mut self) {
-        let backup = self.site.back_up_cluster().unwrap();
+        self.restore_from(self.site.back_up_cluster().unwrap()).await;
+    }
+
+    pub(super) async fn restore_from(&mut self, backup: ClusterBackup) {
         self.site.restore_cluster(0, backup).await;
         self.wait_until(|| self.site.is_up(0)).await;
         for at in self.site.hosts().skip(1) {

@@ -62,8 +62,11 @@ pub(super) fn a_deleted_database_comes_back_whole(testbed: &Testbed<'_>) -> Outc
     assert_eq!(list_sales(testbed, &project)?, "first");
 
     let saved = project.path("saved");
-    jaco.run(&["volume", "export", "till/data", "--group", &saved.to_string_lossy()])?;
+    let export = ["volume", "export", "till/data", "--group", &saved.to_string_lossy()];
+    jaco.run(&export)?;
     assert!(saved.join("data.tar").exists() && saved.join("wal.tar").exists());
+    let refusal = jaco.try_run(&export)?.stderr;
+    assert!(refusal.contains("data.tar") && refusal.contains("exists"), "{refusal}");
 
     jaco.run(&["delete", "till", "--volumes", "--purge", WAIT])?;
     assert!(!jaco.json(&["volume", "list", "--trash"])?.to_string().contains("till/"));

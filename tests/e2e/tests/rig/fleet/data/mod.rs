@@ -84,7 +84,9 @@ pub(crate) use transfers::{
     copies_stay_inside_their_volume_and_always_thaw, the_host_of_the_example_stack_is_replaced,
 };
 pub(crate) use trash::a_full_node_empties_its_oldest_trash_and_nothing_else;
-pub(crate) use unfit_targets::a_failover_does_not_begin_on_a_useless_disk;
+pub(crate) use unfit_targets::{
+    a_database_leaves_a_disk_that_has_failed, a_failover_does_not_begin_on_a_useless_disk,
+};
 pub(crate) use updates::the_example_stack_is_updated_under_load_without_a_failed_request;
 pub(crate) use upgrade::an_upgrade_keeps_every_container_on_its_storage;
 pub(crate) use witness::two_servers_and_a_witness_survive_the_loss_of_any_one;

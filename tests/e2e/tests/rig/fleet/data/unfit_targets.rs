@@ -1,4 +1,4 @@
-//! Restores and fails over to a node whose disk for volumes accepts no writes.
+//! Restores and fails over to and from a node whose disk for volumes accepts no writes.
 
 use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::{Stack, Timeout, run};
@@ -48,6 +48,27 @@ pub(crate) fn a_failover_does_not_begin_on_a_useless_disk(fleet: &mut Fleet) -> 
         remove_ballast(&rig, target)?;
     }
     lose_source(&rig, target, &FAILURE)
+}
+
+pub(crate) fn a_database_leaves_a_disk_that_has_failed(fleet: &mut Fleet) -> Outcome {
+    let rig = MoveRig::start_with(fleet, MOUNT_VOLUMES)?;
+    let cluster = &rig.0;
+    let stack = Stack::write(cluster.rig().directory().join("shop"), MANIFEST, COMPOSE)?;
+    cluster.cli(0).run(&["apply", &stack.manifest(), "--wait"])?;
+    let (source, container) = rig.locate()?;
+    let target = find_target(&rig)?;
+
+    container.run(&["sh", "-c", "echo rows >/data/table"])?;
+    // A backup also updates the standing copy.
+    cluster.cli(0).run(&["volume", "backup", "shop/data", "--wait"])?;
+    run_on_disk(&rig, source, FAILURE.script)?;
+
+    let (_, table) = cluster.until(Timeout::LONG, "the failover", || {
+        let found = read_table(&rig).map_err(|error| error.to_string())?;
+        if found.0 == target { Ok(found) } else { Err(format!("it is on host {}", found.0)) }
+    })?;
+    assert_eq!(table.trim(), "rows");
+    Ok(())
 }
 
 /// Waits for a complete standing copy, and returns its host.

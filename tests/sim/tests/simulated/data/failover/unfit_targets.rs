@@ -4,13 +4,14 @@ use std::fs;
 
 use jaco_client::{PromoteOptions, RestoreOptions, StatusQuery};
 use jaco_model::model::{
-    ClusterProblem, DiskFault, DiskFaultKind, NodeDisk, NodeName, TransferPhase,
+    ClusterProblem, DiskFault, DiskFaultKind, NodeDisk, NodeName, TransferPhase, VolumeCopy,
 };
 use jaco_runtime::{
     ContainerRuntime as _,
     container::{DiskSpace, VolumeRequest},
     testing::{FakeRuntime, Op},
 };
+use serde_json::json;
 use tokio::time::sleep;
 
 use super::{Shop, database, failing_over, seconds};
@@ -234,9 +235,10 @@ async fn a_failover_that_its_target_refuses_is_reported_until_an_attempt_succeed
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_disk_of_the_data_has_the_standing_copy_as_its_remedy() {
-    let (shop, target) = Shop::with_standby().await;
+    let shop = Shop::with(&database(&["data"]), &json!({"data": {"copy": "5s"}})).await;
+    shop.write_and_copy("shop/data", "copied").await;
     let source = shop.node_of("shop/data");
-    let copy = shop.find_copy_with("copied").await.id.clone();
+    let VolumeCopy { id: copy, node: target, .. } = shop.find_copy_with("copied").await;
     shop.break_disk(&source, NodeDisk::Volumes, DiskFaultKind::Failed).await;
 
     let problem = shop.find_problem(&format!("A disk of {source} has failed")).await;
@@ -249,4 +251,40 @@ async fn a_failed_disk_of_the_data_has_the_standing_copy_as_its_remedy() {
     let restore = RestoreOptions::new().with_copy(copy);
     shop.finish(shop.volume("shop/data").start_restore(&restore).await).await;
     assert_eq!((shop.node_of("shop/data"), shop.read("shop/data")), (target, "copied".to_owned()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_database_leaves_a_failed_disk_with_the_writes_that_it_can_read() {
+    let (shop, target) = Shop::with_standby().await;
+    let source = shop.node_of("shop/data");
+    shop.break_disk(&source, NodeDisk::Volumes, DiskFaultKind::Failed).await;
+    shop.write("shop/data", "last");
+
+    shop.wait_until_all_run_without(&source).await;
+    assert_eq!((shop.node_of("shop/data"), shop.read("shop/data")), (target, "last".to_owned()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_database_leaves_a_failed_disk_that_cannot_be_read() {
+    let (shop, target) = Shop::with_standby().await;
+    let source = shop.node_of("shop/data");
+    let (_, directory) = shop.locate("shop/data");
+    fs::rename(&directory, directory.with_extension("unreadable")).unwrap();
+    shop.break_disk(&source, NodeDisk::Images, DiskFaultKind::Failed).await;
+
+    shop.wait_until_all_run_without(&source).await;
+    assert_eq!((shop.node_of("shop/data"), shop.read("shop/data")), (target, "copied".to_owned()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_on_a_failed_disk_is_no_protection() {
+    let shop = Shop::with(&database(&["data"]), &json!({"data": {"copy": "1h"}})).await;
+    let exposure = async || shop.client().exposure().await.unwrap().volumes.remove(0);
+    assert!(exposure().await.if_node_lost.recovery_point().is_some());
+
+    for at in shop.site.hosts().filter(|at| *at != shop.locate("shop/data").0) {
+        let node = shop.site.cluster.host(at).name();
+        shop.break_disk(node, NodeDisk::Volumes, DiskFaultKind::Failed).await;
+    }
+    assert!(exposure().await.if_node_lost.recovery_point().is_none());
 }
