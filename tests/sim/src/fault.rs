@@ -7,7 +7,8 @@ use std::time::Duration;
 use jaco_git::testing::FakeOperation;
 use jaco_model::model::{DiskFault, DiskFaultKind, NodeDisk};
 use jaco_runtime::testing::Op;
-use rand::{RngExt as _, rngs::StdRng};
+use rand::{RngExt as _, rngs::StdRng, seq::IteratorRandom as _};
+use strum::VariantNames as _;
 
 use crate::scenario::{Deployment, span, weighted};
 
@@ -234,13 +235,19 @@ impl FaultKind {
         ]
     }
 
-    /// Draws any kind.
+    /// Lists the names of the kinds that mixed seeds have. `LostVolume` is the `DeletedVolume` of the
+    /// scenario about mounts, which runs alone.
+    pub(crate) fn list_mixed() -> impl Iterator<Item = &'static str> {
+        Self::VARIANTS.iter().copied().filter(|name| *name != "LostVolume")
+    }
+
+    /// Draws any of these kinds. All are equally likely, so that each meets each feature.
     pub(crate) fn draw(rng: &mut StdRng, hosts: usize) -> Self {
-        if rng.random() {
-            return Fault::draw(rng, hosts).kind;
-        }
+        let name = Self::list_mixed().choose(rng).expect("there are kinds");
         let others = Self::list_others(rng, hosts);
-        others[rng.random_range(0..others.len())]
+        let overlapping = (0..10_000).map(|_| Fault::draw(rng, hosts).kind);
+        let mut all = others.into_iter().chain(overlapping);
+        all.find(|kind| kind.name() == name).expect("each kind is in one of the two lists")
     }
 
     /// Returns a fault of this kind.
@@ -267,7 +274,6 @@ mod tests {
     use std::collections::BTreeSet;
 
     use rand::SeedableRng as _;
-    use strum::VariantNames as _;
 
     use super::*;
 
@@ -275,8 +281,7 @@ mod tests {
     fn every_kind_is_drawn() {
         let mut rng = StdRng::seed_from_u64(0);
         let drawn = (0..2_000).map(|_| FaultKind::draw(&mut rng, 3).name());
-        let names = BTreeSet::from_iter(drawn.chain(["LostVolume"]));
 
-        assert_eq!(names, FaultKind::VARIANTS.iter().copied().collect());
+        assert_eq!(BTreeSet::from_iter(drawn), FaultKind::list_mixed().collect());
     }
 }

@@ -8,6 +8,7 @@
 
 pub mod entropy;
 pub mod fault;
+pub mod feature;
 pub mod invariants;
 mod ledger;
 pub mod mix;

@@ -15,12 +15,16 @@ use clap::Parser;
 use jaco_model::sync::LockExt as _;
 use jaco_sim::{
     Options, entropy,
-    mix::Feature,
+    mix::WorkloadKind,
     pairs::{self, PairTable},
     runner::{RunKind, SeedPlan, SeedResult, lower_priority, run_all},
     sabotage::Sabotage,
 };
 use strum::VariantArray as _;
+
+/// A run spends a fifth of its time in the system's allocator.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 static HAS_PANICKED: AtomicBool = AtomicBool::new(false);
 
@@ -54,7 +58,7 @@ struct Arguments {
     /// Prints the logs of the nodes with this filter, as in RUST_LOG; needs --seed.
     #[arg(long, requires = "seed")]
     log: Option<String>,
-    /// Prints in how many seeds each workload has met each fault.
+    /// Prints in how many seeds each feature has met each fault.
     #[arg(long)]
     pairs: bool,
     /// Runs deployments of all kinds under overlapping operations and faults.
@@ -89,13 +93,13 @@ struct Arguments {
 impl Arguments {
     fn kind(&self) -> RunKind {
         let presets = [
-            (self.services, Feature::Services),
-            (self.ledger, Feature::Ledger),
-            (self.failover, Feature::Failover),
-            (self.reports, Feature::Reports),
-            (self.edge, Feature::Edge),
-            (self.repos, Feature::Repos),
-            (self.updates, Feature::Updates),
+            (self.services, WorkloadKind::Services),
+            (self.ledger, WorkloadKind::Ledger),
+            (self.failover, WorkloadKind::Failover),
+            (self.reports, WorkloadKind::Reports),
+            (self.edge, WorkloadKind::Edge),
+            (self.repos, WorkloadKind::Repos),
+            (self.updates, WorkloadKind::Updates),
         ];
         let preset =
             presets.into_iter().find_map(|(is_chosen, preset)| is_chosen.then_some(preset));
@@ -216,8 +220,9 @@ fn many(arguments: &Arguments) -> ExitCode {
 
     let mut kinds = vec![arguments.kind()];
     if arguments.all_kinds {
-        let with_preset = |preset: &Feature| RunKind { preset: Some(*preset), ..arguments.kind() };
-        kinds.extend(Feature::VARIANTS.iter().map(with_preset));
+        let with_preset =
+            |preset: &WorkloadKind| RunKind { preset: Some(*preset), ..arguments.kind() };
+        kinds.extend(WorkloadKind::VARIANTS.iter().map(with_preset));
     }
     let mut code = ExitCode::SUCCESS;
     for &kind in &kinds {

@@ -20,7 +20,7 @@ const MIXED_ROUNDS: u32 = 4;
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr, strum::VariantArray,
 )]
 #[strum(serialize_all = "lowercase")]
-pub enum Feature {
+pub enum WorkloadKind {
     /// Deployments of all kinds, under overlapping operations and faults.
     Services,
     /// Everything that an operator can do to volumes.
@@ -37,7 +37,7 @@ pub enum Feature {
     Updates,
 }
 
-impl Feature {
+impl WorkloadKind {
     /// Returns its name, which is also the option for its preset.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -61,31 +61,37 @@ impl Feature {
 /// What a seed runs.
 #[derive(Debug)]
 pub(crate) struct Mix {
-    pub(crate) features: Vec<Feature>,
+    pub(crate) workloads: Vec<WorkloadKind>,
     pub(crate) rounds: u32,
     pub(crate) plan: SitePlan,
-    /// The operations and faults of [`Feature::Services`].
+    /// The operations and faults of [`WorkloadKind::Services`].
     pub(crate) scenario: Scenario,
 }
 
 impl Mix {
     /// Mixes two or three workloads, unless a preset names one.
-    pub(crate) fn draw(rng: &mut StdRng, seed: u64, preset: Option<Feature>) -> Self {
-        if preset == Some(Feature::Services) {
+    pub(crate) fn draw(rng: &mut StdRng, seed: u64, preset: Option<WorkloadKind>) -> Self {
+        if preset == Some(WorkloadKind::Services) {
             return Self::of_scenario(Scenario::of(seed));
         }
 
         let count = rng.random_range(2..=3);
-        let mixed = Feature::VARIANTS.sample(rng, count).copied().collect();
-        let features = preset.map_or(mixed, |feature| vec![feature]);
-        let (rounds, seconds) = preset.map_or((MIXED_ROUNDS, 400), Feature::measure_preset);
+        // The ledger's operator uses most features.
+        let weigh = |kind: &WorkloadKind| if *kind == WorkloadKind::Ledger { 3 } else { 1 };
+        let mixed = WorkloadKind::VARIANTS.sample_weighted(rng, count, weigh);
+        let mut mixed = Vec::from_iter(mixed.expect("the weights are positive").copied());
+        // It may change the hosts while it sets up, so it goes first.
+        mixed.sort_by_key(|kind| *kind != WorkloadKind::Ledger);
+        let workloads = preset.map_or(mixed, |kind| vec![kind]);
+        let (rounds, seconds) = preset.map_or((MIXED_ROUNDS, 400), WorkloadKind::measure_preset);
 
         let mut plan = SitePlan::new(seed, UpgradePlan::draw(seed, Duration::from_secs(seconds)));
-        plan.has_edge = features.contains(&Feature::Edge);
-        plan.has_forge = features.contains(&Feature::Repos) || features.contains(&Feature::Ledger);
-        plan.has_traffic = features.contains(&Feature::Reports);
+        plan.has_edge = workloads.contains(&WorkloadKind::Edge);
+        plan.has_forge =
+            workloads.contains(&WorkloadKind::Repos) || workloads.contains(&WorkloadKind::Ledger);
+        plan.has_traffic = workloads.contains(&WorkloadKind::Reports);
         let scenario = Scenario::for_hosts(seed, plan.hosts);
-        Self { features, rounds, plan, scenario }
+        Self { workloads, rounds, plan, scenario }
     }
 
     /// Lets a scenario choose the hosts. Without real files, its seed repeats exactly.
@@ -104,6 +110,6 @@ impl Mix {
             },
             ..SitePlan::new(seed, UpgradePlan::draw(seed, scenario.length))
         };
-        Self { features: vec![Feature::Services], rounds: 1, plan, scenario }
+        Self { workloads: vec![WorkloadKind::Services], rounds: 1, plan, scenario }
     }
 }

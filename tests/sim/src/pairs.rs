@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use strum::{VariantArray as _, VariantNames as _};
+use strum::VariantArray as _;
 
-use crate::{fault::FaultKind, mix::Feature};
+use crate::{fault::FaultKind, feature::Feature};
 
 /// Begins the line in which the process of a seed tells its pairs.
 const PREFIX: &str = "pairs:";
@@ -40,13 +40,14 @@ impl fmt::Display for PairTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:18}", "")?;
         for feature in Feature::VARIANTS {
-            write!(f, "{:>9}", feature.name())?;
+            write!(f, " {:>5}", feature.name())?;
         }
-        for fault in FaultKind::VARIANTS {
+        for fault in FaultKind::list_mixed() {
             write!(f, "\n{fault:18}")?;
             for feature in Feature::VARIANTS {
                 let count = self.0.get(&format!("{}/{fault}", feature.name()));
-                write!(f, "{:>9}", count.unwrap_or(&0))?;
+                let width = feature.name().len().max(5);
+                write!(f, " {:>width$}", count.unwrap_or(&0))?;
             }
         }
         Ok(())
@@ -60,13 +61,13 @@ mod tests {
     #[test]
     fn the_table_has_the_pairs_of_all_seeds_and_the_missing_ones() {
         let mut table = PairTable::default();
-        let output = format!("seed 1: ok\n{}", write_line(&[(Feature::Ledger, "PowerLoss")]));
+        let output = format!("seed 1: ok\n{}", write_line(&[(Feature::Edge, "PowerLoss")]));
         assert_eq!(table.count(&output), ["seed 1: ok"]);
         table.count(&output);
 
         let text = table.to_string();
         let row = text.lines().find(|row| row.starts_with("PowerLoss ")).unwrap();
         let cells = Vec::from_iter(row.split_whitespace());
-        assert_eq!(cells, ["PowerLoss", "0", "2", "0", "0", "0", "0", "0"]);
+        assert_eq!(cells[..4], ["PowerLoss", "0", "2", "0"]);
     }
 }

@@ -6,8 +6,9 @@ use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _}
 
 use crate::{
     fault::{Fault, FaultKind},
+    feature::Feature,
     invariants::{Checked, Invariants, Violation},
-    mix::{Feature, Mix},
+    mix::{Mix, WorkloadKind},
     sabotage::Sabotage,
     scenario::span,
     site::VolumeSupport,
@@ -21,7 +22,7 @@ use crate::{
 };
 
 /// The share of mixed rounds in which any fault strikes instead of the leading workload's.
-const SHARE_OF_ANY_FAULT: f64 = 0.4;
+const SHARE_OF_ANY_FAULT: f64 = 0.6;
 /// The longest times between the start of the work and a fault. Some work takes only a moment.
 const HEAD_STARTS_MS: [u64; 3] = [100, 1_000, 4_000];
 const LONGEST_FAULT_MS: u64 = 45_000;
@@ -34,7 +35,7 @@ pub struct Options {
     /// The seed.
     pub seed: u64,
     /// The only workload; by default, the seed mixes several.
-    pub preset: Option<Feature>,
+    pub preset: Option<WorkloadKind>,
     /// Prints all events.
     pub trace: bool,
     /// The fault that violates an invariant on purpose.
@@ -84,11 +85,10 @@ struct Run {
     world: World,
     mix: Mix,
     rng: StdRng,
-    workloads: Vec<(Feature, Box<dyn Workload>)>,
-    pairs: BTreeSet<(Feature, &'static str)>,
+    workloads: Vec<(WorkloadKind, Box<dyn Workload>)>,
 }
 
-fn borrow_all(workloads: &mut [(Feature, Box<dyn Workload>)]) -> Vec<&mut dyn Workload> {
+fn borrow_all(workloads: &mut [(WorkloadKind, Box<dyn Workload>)]) -> Vec<&mut dyn Workload> {
     workloads.iter_mut().map(|(_, workload)| &mut **workload as &mut dyn Workload).collect()
 }
 
@@ -98,17 +98,17 @@ impl Run {
         let mix = Mix::draw(&mut rng, options.seed, options.preset);
         let trace = Trace::new(options.trace);
         let world = World::create(mix.plan.clone(), options.sabotage, trace).await;
-        let mut run = Self { world, mix, rng, workloads: Vec::new(), pairs: BTreeSet::new() };
+        let mut run = Self { world, mix, rng, workloads: Vec::new() };
         let violation = run.run_all().await.err();
 
-        let Self { mut world, pairs, .. } = run;
+        let mut world = run.world;
         let holds = world.site.upgrade.to_string();
         world.note(format_args!("{holds}"));
         if let Some(Violation { invariant, what }) = &violation {
             world.note(format_args!("BROKEN {invariant}: {what}"));
         }
         let entries = world.replay.next();
-        Report { violation, ended: world.now(), entries, pairs, trace: world.trace }
+        Report { violation, ended: world.now(), entries, pairs: world.pairs, trace: world.trace }
     }
 
     async fn run_all(&mut self) -> Checked {
@@ -133,24 +133,26 @@ impl Run {
 
     async fn set_up(&mut self) -> Checked {
         let world = &mut self.world;
-        let is_alone = self.mix.features.len() == 1;
-        world.note(format_args!("{:?} on {} hosts", self.mix.features, self.mix.plan.hosts));
+        let is_alone = self.mix.workloads.len() == 1;
+        world.note(format_args!("{:?} on {} hosts", self.mix.workloads, self.mix.plan.hosts));
         if self.mix.plan.volumes == VolumeSupport::Files {
             world.prepare_backups().await?;
         }
 
-        for &feature in &self.mix.features {
+        for &kind in &self.mix.workloads {
             let rng = StdRng::from_rng(&mut self.rng);
-            let workload: Box<dyn Workload> = match feature {
-                Feature::Services => Box::new(ServiceWorkload::new(self.mix.scenario.clone())),
-                Feature::Ledger => Box::new(DataWorkload::set_up(world, rng, is_alone).await?),
-                Feature::Failover => Box::new(FailoverWorkload::draw(world, rng).await),
-                Feature::Reports => Box::new(ReportsWorkload::draw(world, rng).await?),
-                Feature::Edge => Box::new(EdgeWorkload::set_up(world, rng).await?),
-                Feature::Repos => Box::new(RepoWorkload::set_up(world, rng).await?),
-                Feature::Updates => Box::new(UpdateWorkload::set_up(world, rng).await?),
+            let workload: Box<dyn Workload> = match kind {
+                WorkloadKind::Services => Box::new(ServiceWorkload::new(self.mix.scenario.clone())),
+                WorkloadKind::Ledger => {
+                    Box::new(DataWorkload::set_up(world, rng, &self.mix.workloads).await?)
+                }
+                WorkloadKind::Failover => Box::new(FailoverWorkload::draw(world, rng).await),
+                WorkloadKind::Reports => Box::new(ReportsWorkload::draw(world, rng).await?),
+                WorkloadKind::Edge => Box::new(EdgeWorkload::set_up(world, rng).await?),
+                WorkloadKind::Repos => Box::new(RepoWorkload::set_up(world, rng).await?),
+                WorkloadKind::Updates => Box::new(UpdateWorkload::set_up(world, rng).await?),
             };
-            self.workloads.push((feature, workload));
+            self.workloads.push((kind, workload));
         }
         if !is_alone {
             world.old_backup = world.site.back_up_cluster();
@@ -160,8 +162,8 @@ impl Run {
 
     async fn run_round(&mut self) -> Checked {
         let leaving = self.workloads.extract_if(.., |(_, own)| !has_outlived(&**own, &self.world));
-        for feature in Vec::from_iter(leaving.map(|(feature, _)| feature)) {
-            self.world.note(format_args!("{feature:?} leaves the run"));
+        for kind in Vec::from_iter(leaving.map(|(kind, _)| kind)) {
+            self.world.note(format_args!("{kind:?} leaves the run"));
         }
         if self.workloads.is_empty() {
             return Ok(());
@@ -177,19 +179,15 @@ impl Run {
             strike(&mut self.world, &mut borrow_all(&mut self.workloads), fault).await?;
         }
 
-        for (feature, _) in &self.workloads {
-            let faults = self.world.round.faults.iter();
-            self.pairs.extend(faults.map(|fault| (*feature, fault.kind.name())));
-        }
         end_round(&mut self.world, &mut borrow_all(&mut self.workloads)).await
     }
 
     /// Lets a random workload lead the round, or aims any fault at its host.
     async fn lead(&mut self) -> Checked<Option<Fault>> {
         let at = self.rng.random_range(0..self.workloads.len());
-        let (feature, workload) = &mut self.workloads[at];
-        self.world.note(format_args!("--- {feature:?} leads"));
-        if self.mix.features.len() == 1 || !self.rng.random_bool(SHARE_OF_ANY_FAULT) {
+        let (kind, workload) = &mut self.workloads[at];
+        self.world.note(format_args!("--- {kind:?} leads"));
+        if self.mix.workloads.len() == 1 || !self.rng.random_bool(SHARE_OF_ANY_FAULT) {
             return workload.lead(&mut self.world).await;
         }
 

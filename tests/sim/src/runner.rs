@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{mix::Feature, sabotage::Sabotage};
+use crate::{mix::WorkloadKind, sabotage::Sabotage};
 
 /// The maximum time for one run. It needs some seconds of processor time, but in the background of busy tests, it gets only a
 /// few percent of a processor.
@@ -32,15 +32,15 @@ pub fn lower_priority() {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct RunKind {
     /// The only workload.
-    pub preset: Option<Feature>,
+    pub preset: Option<WorkloadKind>,
     /// The fault that violates an invariant on purpose.
     pub sabotage: Option<Sabotage>,
     /// Tells which features have met which faults.
     pub tells_pairs: bool,
 }
 
-impl From<Feature> for RunKind {
-    fn from(preset: Feature) -> Self {
+impl From<WorkloadKind> for RunKind {
+    fn from(preset: WorkloadKind) -> Self {
         Self { preset: Some(preset), ..Self::default() }
     }
 }

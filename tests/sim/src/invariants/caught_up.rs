@@ -1,10 +1,12 @@
 //! Checks that a node changes nothing on its engine until it has applied everything that was committed when it
-//! started. There are three exceptions: a node without a lease kills singletons, a removed node cleans up, and a node
-//! that has waited in vain for a quorum restarts the containers of its services.
+//! started. There are four exceptions: a node without a lease kills singletons, a removed node cleans up, a node
+//! that has waited in vain for a quorum restarts the containers of its services, and a node opens its store of copies
+//! for another one, which creates that volume unless it exists.
 
 use std::time::Duration;
 
 use jaco_engine::testing::engine::Act;
+use jaco_model::model::COPIES_VOLUME_PREFIX;
 
 use super::{Broken, Invariant};
 use crate::world::{World, observer::ObservedAct};
@@ -26,7 +28,10 @@ impl Invariant for CaughtUp {
             removed && matches!(seen.act, Act::Stop(_) | Act::RemoveNetwork(_))
         };
         let resumes = seen.restarts_service && seen.uptime >= MIN_QUORUM_WAIT;
+        let opens_store =
+            matches!(&seen.act, Act::CreateVolume(name) if name.starts_with(COPIES_VOLUME_PREFIX));
         match seen.caught_up {
+            _ if opens_store => Ok(()),
             Some(false) if !seen.done && !kills && !resumes && !clears_up() => {
                 Err(format!("{} did {:?} before it had caught up", seen.host, seen.act))
             }

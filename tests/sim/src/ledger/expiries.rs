@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_model::model::{CopyId, DeploymentName, NodeId, Timestamp};
+use jaco_model::model::{CopyId, DeploymentName, NodeId, Timestamp, VolumeCopy};
 use jaco_state::state::State;
 
 use crate::invariants::{Checked, require};
@@ -52,7 +52,11 @@ impl ExpiryLedger {
             })?;
         }
 
-        for copy in state.copies().filter(|copy| copy.is_listed()) {
+        // The end of a preview purges it.
+        let is_of_preview = |copy: &VolumeCopy| {
+            copy.volumes.iter().any(|volume| state.preview(&volume.deployment).is_some())
+        };
+        for copy in state.copies().filter(|copy| copy.is_listed() && !is_of_preview(copy)) {
             let node = state.node_named(&copy.node).map(|node| node.id);
             self.promised
                 .extend(copy.expires_at.zip(node).map(|promise| (copy.id.clone(), promise)));

@@ -6,6 +6,8 @@ use jaco_model::model::{Mount, MountSource, PATH_VOLUME_PREFIX};
 pub(crate) const RENAMED: &str = "-2";
 /// Ends the name of a deployment whose files are a copy of another one's.
 pub(crate) const COPIED: &str = "-copy";
+/// The path of a cache in its container. Nobody misses its files.
+pub(crate) const CACHE_PATH: &str = "/cache";
 
 /// Returns the first name of a deployment.
 pub(crate) fn to_application(deployment: &str) -> &str {
@@ -28,6 +30,7 @@ pub(super) fn to_mount_point(volume: &str) -> String {
 pub(super) fn identify<'a>(application: &str, mount: &'a Mount) -> Option<(String, &'a str)> {
     let target = &mount.target;
     match &mount.source {
+        _ if target == CACHE_PATH => None,
         MountSource::Bind { path, .. } if mount.as_content().is_none() => {
             Some((format!("{application}/.{target}"), path))
         }

@@ -9,7 +9,7 @@ use jaco_state::state::State;
 
 use super::{
     Ledger, files,
-    names::{identify, to_application},
+    names::{identify, to_application, to_ledger_id},
 };
 use crate::{
     invariants::{Checked, require},
@@ -127,6 +127,15 @@ impl Ledger {
     /// Lets services find any data after their node has been removed by force.
     fn accept_removals(&mut self, state: &State) {
         let is_given_up = |node: &Node| node.availability == Availability::Leaving && node.forced;
+        // A volume may have moved since its last write.
+        for record in state.volume_records().filter(|record| !record.spare) {
+            if let Some(home) = self.homes.get_mut(&to_ledger_id(&state.volume_id(record)))
+                && state.node(*home).is_some_and(|node| !is_given_up(node))
+            {
+                *home = record.volume.node;
+            }
+        }
+
         let homeless =
             self.homes.extract_if(.., |_, id| state.node(*id).is_none_or(|node| is_given_up(node)));
         for (volume, _) in homeless {

@@ -274,6 +274,11 @@ impl Site {
         self.state().node_named(&host_name(at)).is_some()
     }
 
+    pub(crate) fn is_witness(&self, at: usize) -> bool {
+        let state = self.state();
+        state.node_named(&host_name(at)).is_some_and(|node| state.is_witness(node.id))
+    }
+
     pub(crate) fn is_blank(&self, at: usize) -> bool {
         self.blank.contains(&at)
     }

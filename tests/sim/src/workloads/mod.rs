@@ -86,6 +86,7 @@ pub async fn begin_round(world: &mut World, workloads: &mut [&mut dyn Workload])
         workload.settle(world).await?;
     }
     world.round = crate::world::Round::default();
+    world.round.has_begun_upgraded = world.is_upgraded();
     world.ledger.close_expectations(&world.site)
 }
 

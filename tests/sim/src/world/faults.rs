@@ -13,6 +13,7 @@ use jaco_runtime::{
 use super::{World, fault_steps::FaultStep as Step};
 use crate::{
     fault::{Fault, FaultKind as Kind, UNTIL_REPAIRED},
+    feature::Feature,
     invariants::Checked,
     site::{DNS_NAME, FLOATING_ADDRESS, Link, is_foreign},
 };
@@ -35,6 +36,9 @@ impl World {
         self.note(format_args!("{fault:?}"));
         self.round.faults.push(fault);
         self.fault_count += 1;
+        let state = self.newest_state();
+        self.pairs.extend(Feature::list_used(&state).map(|feature| (feature, fault.kind.name())));
+
         Box::pin(self.begin(fault)).await?;
         self.follow_hosts();
         self.tell_invariants();
@@ -238,7 +242,13 @@ impl World {
             self.pass(Duration::from_secs(1)).await?;
             self.start(host).await;
             self.follow_hosts();
-            self.wait_until(STEP_TIMEOUT, |world| world.site.is_whole()).await?;
+            // A node that restarts stays ready, so only its report shows that it is back.
+            let is_back = |world: &Self| {
+                let state = world.site.state();
+                let mut reports = state.edge().reports.values();
+                world.site.is_whole() && reports.all(|report| report.departure.is_none())
+            };
+            self.wait_until(STEP_TIMEOUT, is_back).await?;
         }
         Ok(())
     }

@@ -103,6 +103,11 @@ impl World {
     pub(super) async fn leap(&mut self, time: Duration) {
         self.site.skip(time);
         self.round.upheavals.insert(Upheaval::Leap);
+        let state = self.site.state();
+        let mut rollouts = state.deployments().flat_map(|row| &row.rollout);
+        if rollouts.any(|rollout| rollout.ended_at.is_none()) {
+            self.round.upheavals.insert(Upheaval::LeapInRollout);
+        }
 
         // An idle node looks at its clock when the state changes.
         let label = [("time".to_owned(), self.site.now().0.to_string())].into();

@@ -49,6 +49,7 @@ use self::{
 };
 pub(crate) use self::{repair::REPAIR_INTERVAL, time::CHECK_INTERVAL};
 use crate::{
+    feature::Feature,
     invariants::{Checked, Invariants, Violation},
     ledger::Ledger,
     sabotage::Sabotage,
@@ -80,6 +81,8 @@ pub struct World {
     pub has_watchdog: bool,
     pub(crate) ledger: Ledger,
     pub(crate) round: Round,
+    /// The features that were in use when a fault began, each with the fault's name.
+    pub(crate) pairs: BTreeSet<(Feature, &'static str)>,
     /// The number of faults so far, which tells whether one has disturbed some work.
     pub(crate) fault_count: u32,
     /// The backup that an old restore uses. It may be restored several times.
@@ -128,6 +131,7 @@ impl World {
             has_watchdog: true,
             ledger: Ledger::default(),
             round: Round::default(),
+            pairs: BTreeSet::new(),
             fault_count: 0,
             old_backup: None,
             exited: Vec::new(),

@@ -13,6 +13,8 @@ pub enum Upheaval {
     Restore,
     /// All clocks were set forward by hours or weeks.
     Leap,
+    /// That happened during a rollout, which may have missed its deadline and been undone.
+    LeapInRollout,
     /// A node has left, data was destroyed, or an old backup of the cluster was restored.
     Loss,
 }
@@ -22,6 +24,8 @@ pub enum Upheaval {
 pub struct Round {
     pub(crate) faults: Vec<Fault>,
     pub(crate) upheavals: BTreeSet<Upheaval>,
+    /// True if all members had the current version at its start.
+    pub(crate) has_begun_upgraded: bool,
     /// The replicas whose containers a fault has struck.
     pub(crate) struck: Vec<ReplicaId>,
     /// The fault, if nothing else has disturbed the round. Only then does timing count.

@@ -3,7 +3,7 @@
 use std::{ops::RangeInclusive, path::Path, process::Command};
 
 use jaco_sim::{
-    mix::Feature,
+    mix::WorkloadKind,
     runner::{RunKind, SeedPlan, run_all, run_one},
     sabotage::Sabotage,
     scenario::Scenario,
@@ -14,8 +14,9 @@ const FIRST_SEEDS: RangeInclusive<u64> = 1..=8;
 
 /// These seeds have found bugs: a member that was removed before the leader had reached it, and two data
 /// keys with the same number. In seed 115, a node resumes a service without a quorum. In 1031, a restart
-/// follows a small step of the clock, and must not repeat a scheduled run.
-const FOUND_SOMETHING: [u64; 5] = [100, 115, 362, 835, 1031];
+/// follows a small step of the clock, and must not repeat a scheduled run. In the last one, a node with a full
+/// disk stops, and gets a further call of the leader.
+const FOUND_SOMETHING: [u64; 6] = [100, 115, 362, 835, 1031, 1_816_810_373];
 
 /// These seeds have found bugs about data.
 const FOUND_DATA_BUGS: [u64; 19] = [
@@ -55,32 +56,32 @@ fn mixed_workloads_hold_for_the_first_seeds() {
 
 #[test]
 fn the_ledger_holds_for_the_first_seeds() {
-    check_first(12, Feature::Ledger.into());
+    check_first(12, WorkloadKind::Ledger.into());
 }
 
 #[test]
 fn failovers_do_no_harm_in_the_first_seeds() {
-    check_first(22, Feature::Failover.into());
+    check_first(22, WorkloadKind::Failover.into());
 }
 
 #[test]
 fn the_reports_are_true_in_the_first_seeds() {
-    check_first(20, Feature::Reports.into());
+    check_first(20, WorkloadKind::Reports.into());
 }
 
 #[test]
 fn clients_find_the_cluster_in_the_first_seeds() {
-    check_first(21, Feature::Edge.into());
+    check_first(21, WorkloadKind::Edge.into());
 }
 
 #[test]
 fn each_commit_is_applied_once_in_the_first_seeds() {
-    check_first(7, Feature::Repos.into());
+    check_first(7, WorkloadKind::Repos.into());
 }
 
 #[test]
 fn harmful_updates_are_undone_in_the_first_seeds() {
-    check_first(7, Feature::Updates.into());
+    check_first(7, WorkloadKind::Updates.into());
 }
 
 #[test]
@@ -98,7 +99,7 @@ fn program() -> &'static Path {
 }
 
 fn with_sabotage(sabotage: Sabotage) -> RunKind {
-    RunKind { sabotage: Some(sabotage), ..Feature::Services.into() }
+    RunKind { sabotage: Some(sabotage), ..WorkloadKind::Services.into() }
 }
 
 /// Returns the result of a run: the violated invariant and the hash of all events.
@@ -128,7 +129,7 @@ fn breaks(sabotage: Sabotage, seeds: RangeInclusive<u64>, promise: &str) {
     assert_eq!(verdict(&again.output), verdict(&output), "seed {seed} replays");
     if !FIRST_SEEDS.contains(&seed) {
         assert!(
-            run_one(program(), seed, Feature::Services.into()).unwrap().ok,
+            run_one(program(), seed, WorkloadKind::Services.into()).unwrap().ok,
             "seed {seed} holds without it"
         );
     }
@@ -143,7 +144,7 @@ fn the_first_seeds_hold() {
         time: None,
         jobs: 1,
         keep_going: true,
-        kind: Feature::Services.into(),
+        kind: WorkloadKind::Services.into(),
     };
     let summary = run_all(&plan, |_| ()).unwrap();
     assert_eq!(summary.ran, FIRST_SEEDS.count() as u64);
@@ -153,7 +154,7 @@ fn the_first_seeds_hold() {
 #[test]
 fn seeds_that_found_something_hold() {
     for seed in FOUND_SOMETHING.into_iter().chain(FOUND_DATA_BUGS) {
-        let ran = run_one(program(), seed, Feature::Services.into()).unwrap();
+        let ran = run_one(program(), seed, WorkloadKind::Services.into()).unwrap();
         assert!(ran.ok, "{}", ran.output);
     }
 }

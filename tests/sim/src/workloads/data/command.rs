@@ -102,6 +102,28 @@ const FEATURES: &[&[(Command, u32)]] = &[
 ];
 const ALWAYS: [(Command, u32); 2] = [(Command::Apply, 4), (Command::FollowHint, 3)];
 
+/// What a cluster may have behind it when a mixed run begins. Each leaves a feature in use, which
+/// the few commands of such a run would rarely do.
+const PASTS: &[&[Command]] = &[
+    &[Command::DeleteWithVolumes, Command::Apply],
+    &[Command::BackUp, Command::Restore],
+    &[Command::BackUp, Command::Drill],
+    &[Command::Move],
+    &[Command::Update],
+    &[Command::RemoveNode, Command::AddWitness],
+    &[Command::BackUpCluster, Command::RestoreCluster],
+    &[Command::Preview],
+];
+const SHARE_OF_PASTS: f64 = 0.3;
+
+/// Draws the commands with which a mixed run begins.
+pub(super) fn draw_past(rng: &mut StdRng, allows_witness: bool) -> Vec<Command> {
+    let allowed =
+        PASTS.iter().filter(|past| allows_witness || !past.contains(&Command::AddWitness));
+    let chosen = allowed.filter(|_past| rng.random_bool(SHARE_OF_PASTS));
+    chosen.flat_map(|past| past.iter().copied()).collect()
+}
+
 /// The share of commands that follow from the previous one, if any do.
 const SHARE_OF_SEQUELS: f64 = 0.7;
 

@@ -154,7 +154,8 @@ impl Operator<'_> {
         named
     }
 
-    /// Creates a preview with the data of a deployment, checks it, and deletes it.
+    /// Creates a preview with the data of a deployment, and checks it. Without other workloads, it
+    /// then deletes the preview.
     pub(super) async fn preview(&mut self) -> Checked {
         let project = self.choose_project();
         let source = named::<DeploymentName>(project.name);
@@ -199,8 +200,10 @@ impl Operator<'_> {
         {
             check_one_instant(&database.volumes)?;
         }
-        let result = self.world.site.client().delete(&preview, true).await;
-        self.accept(result);
+        if self.own.is_alone {
+            let result = self.world.site.client().delete(&preview, true).await;
+            self.accept(result);
+        }
         self.settle(&preview).await
     }
 }

@@ -42,6 +42,9 @@ impl Operator<'_> {
         for project in self.own.projects.iter().filter(|project| project.is_pinned()) {
             promises.retain(|promise| promise.volume.deployment != project.name);
         }
+        // A restore does not replace a spare, which an operator must remove first.
+        let state = self.world.site.state();
+        promises.retain(|promise| state.volume_records_named(&promise.volume.name).count() == 1);
         if promises.is_empty() {
             return Ok(Attempt::Skipped);
         }

@@ -101,10 +101,10 @@ impl Operator<'_> {
                 || backup.node.as_ref().is_some_and(is_spared)
         });
         let is_backed_up = left.any(|backup| {
-            // A volume that a node finds again is called after its name in the engine.
-            let stored = backup.find_volume(&volume.id).or(backup.find_volume(&volume.name));
-            let last = stored.and_then(|stored| Write::from_size(stored.bytes));
-            last.is_some_and(|last| self.world.ledger.writes.descends_from(last, *write))
+            // The volume may have had another name then.
+            let mut ends =
+                backup.volumes.iter().filter_map(|stored| Write::from_size(stored.bytes));
+            ends.any(|last| self.world.ledger.writes.descends_from(last, *write))
         });
         is_copied || is_backed_up
     }

@@ -16,6 +16,8 @@ mod recovery;
 mod revisions;
 mod transfers;
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use jaco_model::model::DeploymentName;
 use rand::{RngExt as _, rngs::StdRng};
@@ -27,8 +29,9 @@ use self::{
 };
 use super::Workload;
 use crate::{
-    fault::Fault,
+    fault::{Fault, FaultKind},
     invariants::Checked,
+    mix::WorkloadKind,
     world::{Upheaval, World},
 };
 
@@ -36,6 +39,8 @@ use crate::{
 const COMMANDS_ALONE: usize = 22;
 /// The same number in a round with others.
 const COMMANDS_MIXED: usize = 6;
+/// The time within which a node notices that its disk has other copies.
+const STORE_CHECK_TIME: Duration = Duration::from_secs(35);
 
 /// The projects of an operator.
 pub struct DataWorkload {
@@ -57,8 +62,9 @@ impl DataWorkload {
     pub(crate) async fn set_up(
         world: &mut World,
         mut rng: StdRng,
-        is_alone: bool,
+        workloads: &[WorkloadKind],
     ) -> Checked<Self> {
+        let is_alone = workloads.len() == 1;
         let mut projects = vec![Project::draw(&mut rng, "store")];
         if rng.random_bool(0.25) {
             projects.push(Project::draw(&mut rng, "stage"));
@@ -83,6 +89,13 @@ impl DataWorkload {
             operator.prepare(&project).await;
         }
         operator.carry_out(Command::Apply).await?;
+        if !is_alone {
+            // The incidents of that workload strike any host as if it had services.
+            let allows_witness = !workloads.contains(&WorkloadKind::Reports);
+            for command in command::draw_past(&mut operator.own.rng, allows_witness) {
+                operator.carry_out(command).await?;
+            }
+        }
         Ok(own)
     }
 }
@@ -129,6 +142,10 @@ impl Workload for DataWorkload {
         let mut operator = Operator { world, own: self };
         if operator.world.round.upheavals.contains(&Upheaval::Loss) {
             operator.renew_target().await;
+        }
+        let has_remounted = |fault: &Fault| fault.kind == FaultKind::UnmountedDisk;
+        if operator.world.round.faults.iter().any(has_remounted) {
+            operator.pass(STORE_CHECK_TIME).await?;
         }
         operator.check_ledger().await
     }

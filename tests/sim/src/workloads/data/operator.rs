@@ -10,7 +10,10 @@ use super::{DataWorkload, command::Command, deployments::Deletion, revisions::Ch
 use crate::{
     fault::FaultKind,
     invariants::Violation,
-    ledger::{WEEK, names::to_application},
+    ledger::{
+        WEEK,
+        names::{CACHE_PATH, to_application},
+    },
     world::World,
 };
 
@@ -149,6 +152,7 @@ impl Operator<'_> {
         // Without a leader, the operator has nothing to work on.
         let mut volumes = self.world.site.client().volume_details(false).await.unwrap_or_default();
         volumes.retain(|volume| self.is_own(&volume.summary.deployment));
+        volumes.retain(|volume| !volume.id.ends_with(CACHE_PATH));
         volumes
     }
 

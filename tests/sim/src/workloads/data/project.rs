@@ -3,7 +3,7 @@
 use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 use serde_json::{Map, Value, json};
 
-use crate::ledger::names::{RENAMED, to_application};
+use crate::ledger::names::{CACHE_PATH, RENAMED, to_application};
 
 /// The major versions of the database. Each migrates the files of the earlier ones.
 pub(super) const MAJORS: std::ops::RangeInclusive<u32> = 15..=18;
@@ -97,6 +97,8 @@ pub(super) struct Project {
     pub(super) has_wal: bool,
     /// True if there is a second writer, and a third service that reads the volumes of both.
     has_uploads: bool,
+    /// True if there is a service with an anonymous volume, which is disposable.
+    has_cache: bool,
     /// The protection of each of [`VOLUMES`].
     protection: [Protection; 3],
 }
@@ -104,7 +106,7 @@ pub(super) struct Project {
 impl Project {
     pub(super) fn draw(rng: &mut StdRng, name: &'static str) -> Self {
         use TableStorage::*;
-        let storages = [Volume, Volume, Volume, Named, External, Directory, Directory];
+        let storages = [Volume, Volume, Volume, Named, External, External, Directory, Directory];
         let storage = *storages.choose(rng).expect("it has values");
         let mut project = Self {
             name,
@@ -118,6 +120,7 @@ impl Project {
             pinned_to: (storage != Directory && rng.random_bool(0.25)).then(|| "b".to_owned()),
             has_wal: rng.random_bool(0.4),
             has_uploads: rng.random_bool(0.3),
+            has_cache: rng.random_bool(0.3),
             protection: Default::default(),
         };
         if rng.random_bool(0.7) {
@@ -236,6 +239,10 @@ impl Project {
         }
 
         let mut jaco = json!({"deployment": self.name, "volumes": {}});
+        if self.has_cache {
+            compose["services"]["cache"] = json!({"image": "app:1", "volumes": [CACHE_PATH]});
+            jaco["volumes"][format!("cache:{CACHE_PATH}")] = json!({"disposable": true});
+        }
         if self.has_safety_points {
             jaco["safety_point"] = json!(true);
         }

@@ -155,7 +155,7 @@ impl Workload for EdgeWorkload {
 async fn configure(world: &mut World) -> Checked {
     let is_ready = |world: &World| {
         let state = world.site.state();
-        world.site.is_whole() && state.edge().reports.len() == state.nodes().count()
+        world.site.is_whole() && state.edge().reports.len() >= state.servers().count()
     };
     world.wait_until(WAIT_TIMEOUT, is_ready).await?;
 
@@ -187,7 +187,8 @@ async fn check_report(world: &mut World, kind: ProblemKind) -> Checked {
 
 /// Waits until the network, the provider and the status agree, and returns the holder.
 async fn wait_for_agreement(world: &mut World) -> Checked<usize> {
-    let all: BTreeSet<_> = world.site.hosts().map(public_address).collect();
+    let servers = world.site.hosts().filter(|at| !world.site.is_witness(*at));
+    let all: BTreeSet<_> = servers.map(public_address).collect();
     let lan = world.site.outside.lan.clone();
     let is_agreed = async |world: &World| {
         let [holder] = lan.list_holders(FLOATING_ADDRESS)[..] else { return false };
@@ -201,7 +202,7 @@ async fn wait_for_agreement(world: &mut World) -> Checked<usize> {
         lan.find_receiver(FLOATING_ADDRESS) == Some(holder)
             && address.is_some_and(|address| address.holder == Some(host_name(holder)))
             && records.is_some_and(|records| records.addresses == all)
-            && status.excluded_nodes.is_empty()
+            && status.excluded_nodes.len() + all.len() <= world.site.hosts().len()
     };
     let is_agreed = world.poll_until(WAIT_TIMEOUT, is_agreed).await?;
 

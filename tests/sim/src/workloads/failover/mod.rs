@@ -122,12 +122,17 @@ impl FailoverWorkload {
     }
 
     /// Checks that the only fault of a round has moved the database if it had to, and only then.
-    fn check_timing(&self, Fault { kind, host, time }: Fault) -> Checked {
+    fn check_timing(&self, world: &World, Fault { kind, host, time }: Fault) -> Checked {
         let is_hit = host == self.before.0;
         // A node finds out that its engine hangs only when a request times out.
         let detection = Duration::from_secs(if kind == FaultKind::HungEngine { 50 } else { 0 });
-        let is_due =
-            is_hit && must_fail_over(kind) && time >= detection + self.after + TAKEOVER_TIME;
+        // Members of the last release leave a database on a failed disk.
+        let is_known =
+            !matches!(kind, FaultKind::BadEngineDisk(_)) || world.round.has_begun_upgraded;
+        let is_due = is_hit
+            && is_known
+            && must_fail_over(kind)
+            && time >= detection + self.after + TAKEOVER_TIME;
         require(self.has_moved || !is_due, "a database fails over in time", || {
             format!("it has waited for {time:.1?}")
         })?;
@@ -260,7 +265,7 @@ impl Workload for FailoverWorkload {
     }
 
     fn outlives(&self, upheaval: Upheaval) -> bool {
-        upheaval == Upheaval::Leap
+        matches!(upheaval, Upheaval::Leap | Upheaval::LeapInRollout)
     }
 
     async fn check(&mut self, world: &mut World) -> Checked {
@@ -278,7 +283,7 @@ impl Workload for FailoverWorkload {
             format!("two ran at {overlap:.1?}")
         })?;
         if let Some(fault) = round.incident.filter(|_| !was_stopped) {
-            self.check_timing(fault)?;
+            self.check_timing(world, fault)?;
         }
 
         // Among several faults, the database may have been on any host.

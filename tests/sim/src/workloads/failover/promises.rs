@@ -1,5 +1,7 @@
 //! Says what a fault may cost a database that fails over. Pure.
 
+use jaco_model::model::{DiskFault, DiskFaultKind};
+
 use crate::fault::FaultKind::{self, *};
 
 /// Returns whether the database's host may have no chance to send its last writes.
@@ -35,7 +37,8 @@ pub(super) fn must_fail_over(kind: FaultKind) -> bool {
     // A watchdog ends the freeze of a daemon.
     matches!(
         kind,
-        PowerLoss
+        BadEngineDisk(DiskFault { kind: DiskFaultKind::Failed, .. })
+            | PowerLoss
             | Isolation
             | Unplugged
             | CrashInIsolation(_)

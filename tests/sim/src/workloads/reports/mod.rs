@@ -16,7 +16,7 @@ use async_trait::async_trait;
 use jaco_client::{Client, Error};
 use jaco_model::model::{
     ClusterProblem, ExpectedLoss, NodeStatus, NotificationChannel, NotificationKind, ProblemKind,
-    Remedy, RolloutPhase, VolumeExposure,
+    Remedy, RolloutPhase, Timestamp, VolumeExposure,
 };
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
 use tokio::time::Instant;
@@ -150,6 +150,12 @@ impl Workload for ReportsWorkload {
         Box::pin(run.recover()).await?;
         run.check_costs()?;
 
+        // A rollback may have undone a good release, and the next incident may follow a recent one.
+        let running = self.application.list_containers("web").into_iter();
+        let releases = running.filter_map(|container| container.release?.parse().ok());
+        self.last_good = releases.min().unwrap_or(self.last_good);
+        self.is_release_suspect = self.last_good > 1;
+
         self.tried.clear();
         self.judge.enter(Phase::Healthy);
         Ok(())
@@ -175,20 +181,23 @@ impl ReportsRun<'_> {
     /// # Errors
     /// The invariant that the cluster has broken.
     pub async fn check_work(&mut self, work: Work) -> Checked {
+        let earlier = self.find_undone_rollout();
         self.work(work).await?;
         self.wait_until("the end of the work", Self::is_at_rest).await?;
         self.own.is_release_suspect |= work == Work::Deploy;
 
-        // Only a rollout that has been undone has a reason.
-        let state = self.world.site.state();
-        match state
-            .deployments()
-            .filter(|row| is_own(row.name.as_str()))
-            .find_map(|row| row.rollout.as_ref()?.reason.clone())
-        {
-            Some(what) => Err(Violation { invariant: "a good release succeeds", what }),
+        match self.find_undone_rollout().filter(|undone| Some(undone) != earlier.as_ref()) {
+            Some((_, what)) => Err(Violation { invariant: "a good release succeeds", what }),
             None => Ok(()),
         }
+    }
+
+    /// Returns the start of a last rollout that has been undone, and the reason.
+    fn find_undone_rollout(&self) -> Option<(Timestamp, String)> {
+        let state = self.world.site.state();
+        let own = state.deployments().filter(|row| is_own(row.name.as_str()));
+        let mut rollouts = own.filter_map(|row| row.rollout.as_ref());
+        rollouts.find_map(|rollout| Some((rollout.started_at, rollout.reason.clone()?)))
     }
 
     /// Lets an incident last until it has sent its message, perhaps with `futile` work, and then lets

@@ -4,13 +4,13 @@ use jaco_client::{
     DeploymentRestoreOptions, Error, PromoteOptions, RestoreOptions, TaskOptions,
     VolumeBackupOptions,
 };
-use jaco_engine::testing::cluster::EPOCH;
+use jaco_engine::testing::cluster::{EPOCH, host_name};
 use jaco_model::model::{
     Availability, ClusterProblem, OperatorAction as Action, Remedy, Span, Timestamp,
 };
 
 use super::{
-    ReportsRun,
+    ReportsRun, is_own,
     project::{DEPLOYMENT, Release},
 };
 use crate::{
@@ -28,15 +28,19 @@ impl ReportsRun<'_> {
         let mut remedies = problems.iter().flat_map(|problem| &problem.remedies);
         let is_new =
             |remedy: &&Remedy| self.own.tried.iter().all(|tried| tried.action != remedy.action);
-        let Some(remedy) = remedies.find(|remedy| !remedy.action.is_inspection() && is_new(remedy))
-        else {
+        let advised = remedies.find(|remedy| !remedy.action.is_inspection() && is_new(remedy));
+        let last_resort = self.give_up_foreign_data(problems);
+        let Some(remedy) = advised.or(last_resort.as_ref().filter(is_new)) else {
             return Ok(false);
         };
 
         self.note(format_args!("the operator runs {remedy}"));
         self.own.tried.push(remedy.clone());
         // What the remedies may cost is checked afterwards.
-        self.world.ledger.writes.open(select_volumes(DEPLOYMENT));
+        let affected = problems.iter().flat_map(|problem| &problem.deployments);
+        for deployment in affected.map(|name| name.as_str()).chain([DEPLOYMENT]) {
+            self.world.ledger.writes.open(select_volumes(deployment));
+        }
         match Box::pin(self.perform(remedy)).await {
             Ok(()) => Ok(true),
             Err(error) => Err(Violation {
@@ -44,6 +48,17 @@ impl ReportsRun<'_> {
                 what: format!("{remedy}: {error}"),
             }),
         }
+    }
+
+    /// Returns the removal of a lost host on which only other workloads wait. The cluster never
+    /// advises to give up data that has no copy.
+    fn give_up_foreign_data(&self, problems: &[ClusterProblem]) -> Option<Remedy> {
+        let mut waiting = problems.iter().flat_map(|problem| &problem.deployments).peekable();
+        waiting.peek()?;
+        let site = &self.world.site;
+        let lost = site.hosts().find(|at| site.is_listed(*at) && !site.is_reachable(*at))?;
+        let action = Action::AbandonNode { node: host_name(lost) };
+        waiting.all(|name| !is_own(name.as_str())).then(|| Remedy::new(action, "gives its data up"))
     }
 
     async fn perform(&mut self, remedy: &Remedy) -> Result<(), Error> {

@@ -227,7 +227,7 @@ impl Workload for RepoWorkload {
     }
 
     fn outlives(&self, upheaval: Upheaval) -> bool {
-        upheaval != Upheaval::Loss
+        !matches!(upheaval, Upheaval::Loss | Upheaval::LeapInRollout)
     }
 
     async fn check(&mut self, world: &mut World) -> Checked {

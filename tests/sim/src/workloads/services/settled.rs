@@ -6,14 +6,13 @@ use std::{
 };
 
 use jaco_model::model::{
-    Availability, DeploymentState, Intent, Mode, NodeName, NodeStatus, Replica, ReplicaState,
-    RolloutPhase,
+    Availability, DeploymentState, Intent, Mode, NodeName, Replica, ReplicaState, RolloutPhase,
 };
 use jaco_raft::raft::voters::voters_of;
 use jaco_runtime::container::{Container, label};
 use jaco_state::{state::State, summary};
 
-use crate::{scenario::Deployment, upgrade::list_outdated, world::World};
+use crate::{scenario::Deployment, site::is_ready, upgrade::list_outdated, world::World};
 
 impl World {
     /// Returns all differences. The list is empty when the cluster has converged.
@@ -55,7 +54,12 @@ impl World {
             states.push((name, state));
         }
         let Some(((first, state), others)) = states.split_first() else { return };
-        for (name, other) in others.iter().filter(|(_, other)| !other.has_same_snapshot(state)) {
+        // Until a restore, an invariant compares the states of the same index.
+        let differs = |other: &State| {
+            other.index() != state.index()
+                || (self.is_restored() && !other.has_same_snapshot(state))
+        };
+        for (name, other) in others.iter().filter(|(_, other)| differs(other)) {
             let index = state.index();
             let other = other.index();
             left.push(format!("{first} at {index} and {name} at {other} differ"));
@@ -110,7 +114,8 @@ fn labels(container: &Container) -> (String, String) {
 
 fn unsettled_nodes(state: &State, left: &mut Vec<String>) {
     for node in state.nodes() {
-        if node.status != NodeStatus::Ready || node.availability != Availability::Active {
+        let is_active = node.availability == Availability::Active || state.is_witness(node.id);
+        if !is_ready(state, node) || !is_active {
             let reason = node.reason.clone().unwrap_or_default();
             left.push(format!("{} is {} {reason}", node.name, node.status));
         }
