@@ -166,7 +166,8 @@ pub(super) fn the_rule_of_a_database_outlasts_its_neighbour_a_rollback_and_a_del
 
     let id = text(&oldest["backup"], "id");
     jaco.run(&["volume", "restore", "booth/data", "--backup", &id, WAIT])?;
-    project.apply(jaco)?;
+    // The rollback has taken back the low `keep` of `wal`.
+    project.apply_with(jaco, &["--allow", "protection-weakened", WAIT])?;
     assert_eq!(list_sales(testbed, &project)?, "first");
     jaco.run(&["delete", "booth", "--volumes", "--purge", WAIT])?;
     Ok(())
