@@ -15,7 +15,7 @@ use jaco_state::{
     assignment::{depend::has_started, trash_to_fill},
     command::{Command, RemoveCopy, StartTransfer},
     scheduler::transfers::plan_upkeep,
-    state::{RestoreCheck, State, Tombstone, VolumeRecord, misses_volume},
+    state::{RestoreCheck, Rules, State, Tombstone, VolumeRecord, misses_volume},
 };
 use jaco_volumes::CopyError;
 use tokio::time::{Instant, sleep, timeout};
@@ -75,6 +75,8 @@ struct ExaminationTrigger {
     has_directory: bool,
     check: RestoreCheck,
     owner: DeploymentName,
+    /// False until all members know histories. Nothing else changes when an upgrade ends.
+    may_have_history: bool,
     /// The position of its history, which its mark repeats.
     position: Option<u64>,
     progress: Arc<DeploymentProgress>,
@@ -124,6 +126,7 @@ impl ExaminationTrigger {
             has_directory: record.directory.is_some(),
             check: record.check,
             owner: record.volume.deployment.clone(),
+            may_have_history: state.follows(Rules::V0_1_4),
             position: state.data_history(&data).map(|history| history.position),
             progress,
             writers: writers.map(|replica| (replica.revision, replica.generation)).collect(),

@@ -76,7 +76,8 @@ pub(crate) fn restarts_and_upgrades_leave_containers_alone(bench: &mut Bench) ->
 /// Waits until the mark of the volume of `data` has its third line, the history of the data.
 fn wait_for_history(bench: &Bench) -> Outcome {
     let id = bench.container("data")?.id;
-    let source = bench.engine().docker(&["inspect", "-f", "{{(index .Mounts 0).Source}}", &id])?;
+    let template = "{{range .Mounts}}{{if .Name}}{{.Source}}{{end}}{{end}}";
+    let source = bench.engine().docker(&["inspect", "-f", template, &id])?;
     let file = Path::new(source.trim()).with_file_name("jaco-lineage");
     until(Timeout::NORMAL, "the history of the volume", || {
         let mark = fs::read_to_string(&file).map_err(|error| error.to_string())?;
