@@ -4,7 +4,7 @@ use jaco_control::admission::{is_database_writer, open_definition};
 use jaco_model::model::{CopyPolicy, DirectoryIdentity, Lineage};
 use jaco_state::{
     seal::Keyring,
-    state::{DataHistory, State, StorageCondition, VolumeRecord},
+    state::{DataHistory, RestoreCheck, State, StorageCondition, VolumeRecord},
 };
 
 /// What is at the place of a recorded volume.
@@ -44,6 +44,16 @@ pub(super) enum Verdict {
     /// The directory has the row's data.
     Recognise(FoundDirectory),
     Report(StorageCondition),
+}
+
+/// What a node does about the note that the data of a host's directory is elsewhere.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum NoteVerdict {
+    Agrees,
+    Write,
+    Remove,
+    /// The note is newer than a restored state.
+    IsAhead,
 }
 
 /// The facts about a volume that its row lacks.
@@ -110,6 +120,18 @@ fn judge_directory(record: &VolumeRecord, found: FoundDirectory, facts: Circumst
         return Verdict::Report(StorageCondition::Missing);
     }
     Verdict::Recognise(found)
+}
+
+/// Compares the row of a host's directory with its note. A restored row changes no note.
+pub(super) fn judge_note(record: &VolumeRecord, is_noted: bool) -> NoteVerdict {
+    let is_replaced = record.spare || record.is_replaced_path();
+    let is_trusted = record.check == RestoreCheck::Passed;
+    match (is_replaced, is_noted) {
+        (true, false) if is_trusted => NoteVerdict::Write,
+        (false, true) if is_trusted => NoteVerdict::Remove,
+        (false, true) => NoteVerdict::IsAhead,
+        _ => NoteVerdict::Agrees,
+    }
 }
 
 /// Returns whether the active revision of a restored state does not fit the history on a disk.

@@ -16,7 +16,10 @@ use jaco_state::{
 use super::{
     NodeTransfers,
     error::TransferError,
-    examination::{Circumstances, FoundDirectory, Storage, Verdict, contradicts, judge},
+    examination::{
+        Circumstances, FoundDirectory, NoteVerdict, Storage, Verdict, contradicts, judge,
+        judge_note,
+    },
     mark_file::{Mark, locate_directory_mark, locate_replacement_note},
 };
 use crate::node::containers::volumes::inventory::has_files;
@@ -92,16 +95,16 @@ fn concerns_directory(record: &VolumeRecord) -> bool {
 /// state lacks that.
 fn follow_replacement(record: &VolumeRecord, store: &Path) -> io::Result<bool> {
     let note = locate_replacement_note(store, &record.volume.name);
-    let is_noted = note.try_exists()?;
-    let is_replaced = record.spare || record.is_replaced_path();
-    if record.check != RestoreCheck::Passed {
-        return Ok(is_noted && !is_replaced);
-    }
+    let written = match judge_note(record, note.try_exists()?) {
+        NoteVerdict::Agrees => return Ok(false),
+        NoteVerdict::IsAhead => return Ok(true),
+        NoteVerdict::Write => jaco_durable::write_file(&note, 0o600, b""),
+        NoteVerdict::Remove => jaco_durable::remove_file(&note).map(drop),
+    };
 
-    if is_replaced && !is_noted {
-        jaco_durable::write_file(&note, 0o600, b"")?;
-    } else if is_noted && !is_replaced {
-        jaco_durable::remove_file(&note)?;
+    // A full disk must not keep the volume from being copied. The next examination tries again.
+    if let Err(error) = written {
+        tracing::warn!(note = %note.display(), %error, "cannot update the note of a directory");
     }
     Ok(false)
 }
