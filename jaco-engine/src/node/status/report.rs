@@ -70,10 +70,13 @@ pub(crate) async fn report_node_status(
     let mut pauses = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
     loop {
         let newest = state.newest();
+        let engine_fault = *reporter.engine_disk_fault.borrow_and_update();
         let disk_faults = [
             *reporter.data_disk_fault.borrow_and_update(),
+            // A failover depends on this one, and a disk that has failed may look full too.
+            engine_fault.filter(|fault| fault.kind == DiskFaultKind::Failed),
             reporter.disk_full.borrow_and_update().then_some(FULL_IMAGE_DISK),
-            *reporter.engine_disk_fault.borrow_and_update(),
+            engine_fault,
         ];
         let status = HostStatus {
             addresses: *reporter.addresses.borrow_and_update(),

@@ -82,8 +82,8 @@ struct ExaminationTrigger {
     progress: Arc<DeploymentProgress>,
     /// The replicas that write to it, with their revisions and generations.
     writers: Vec<(u64, u64)>,
-    /// The last change of the node's condition, including disk faults.
-    condition_since: Option<Timestamp>,
+    /// The last change of the node's condition, and the fault of a disk that it reports.
+    condition: Option<(Timestamp, Option<String>)>,
 }
 
 /// The facts about a deployment that the histories of its volumes record.
@@ -116,6 +116,7 @@ impl ExaminationTrigger {
         let is_suspect = state
             .replicas_on(record.volume.node)
             .any(|replica| misses_volume(replica) && state.mounts_volume(replica, &name));
+        let node = state.node(record.volume.node);
         let data = record.data_lineage();
         let writers = list_started_writers(state, record).into_iter();
         Self {
@@ -130,7 +131,7 @@ impl ExaminationTrigger {
             position: state.data_history(&data).map(|history| history.position),
             progress,
             writers: writers.map(|replica| (replica.revision, replica.generation)).collect(),
-            condition_since: state.node(record.volume.node).map(|node| node.condition_since),
+            condition: node.map(|node| (node.condition_since, node.reason.clone())),
             lineage: data.id,
         }
     }
