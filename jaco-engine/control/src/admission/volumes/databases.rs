@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use jaco_model::model::{
-    Borrowed, ContainerSpec, DeploymentDefinition, Mode, ServiceName, UpdateOrder,
+    Borrowed, ContainerSpec, DeploymentDefinition, Mode, Placement, ServiceName, UpdateOrder,
     image_repository, path_below,
 };
 use jaco_state::state::{DataWriter, State};
@@ -137,12 +137,21 @@ impl<'a> Writers<'a> {
         &self.document.services[service].1
     }
 
-    /// Returns whether an update starts a service's new container beside its old one.
-    fn starts_first(&self, service: &ServiceName) -> bool {
+    /// Returns the setting that lets a service's new container start while its old one may run.
+    fn find_overlap(&self, service: &ServiceName) -> Option<&'static str> {
         let (schedule, _) = &self.document.services[service];
-        schedule.update.order == UpdateOrder::StartFirst
-            && schedule.beside.is_none()
-            && !schedule.written_data().is_empty()
+        if schedule.beside.is_some() || schedule.written_data().is_empty() {
+            return None;
+        }
+        if schedule.update.order == UpdateOrder::StartFirst {
+            return Some("order: start-first");
+        }
+
+        // A lost node may only be cut off, and keep writing to a network volume.
+        let is_bound =
+            schedule.is_tied() || matches!(schedule.placement, Some(Placement::Hosts(_)));
+        let is_unfenced = schedule.reschedule_after.is_some() && !schedule.never_runs_twice();
+        (is_unfenced && !is_bound).then_some("jaco.io/reschedule-after")
     }
 
     /// Lists the database servers that have the mounts of another one, with that. These include
@@ -158,7 +167,7 @@ impl<'a> Writers<'a> {
         pairs.collect()
     }
 
-    /// Returns the most containers of a service that run on the same data, also during an update.
+    /// Returns the most containers of a service that run on the same data, also while one is replaced.
     fn count_containers(&self, access: &DataAccess<'_>) -> u32 {
         let (schedule, _) = &self.document.services[access.service];
         if schedule.mode != Mode::Service || schedule.cron.is_some() {
@@ -173,7 +182,7 @@ impl<'a> Writers<'a> {
             (DataRoot::Host(None), false) => schedule.replicas.div_ceil(nodes),
             (_, false) => schedule.replicas,
         };
-        lasting + u32::from(lasting > 0 && self.starts_first(access.service))
+        lasting + u32::from(lasting > 0 && self.find_overlap(access.service).is_some())
     }
 
     /// Returns whether two services run the same program.
@@ -274,8 +283,8 @@ impl<'a> WriterChange<'a> {
 
             let competitors = Vec::from_iter(self.after.list_competitors(access));
             let writers = match competitors[..] {
-                [(service, 2)] if self.after.starts_first(service) => {
-                    format!("with `order: start-first`, two containers of {service}")
+                [(service, 2)] if let Some(setting) = self.after.find_overlap(service) => {
+                    format!("with `{setting}`, two containers of {service}")
                 }
                 [(service, count)] => format!("{count} replicas of {service}"),
                 _ => list_names(competitors.iter().map(|(service, _)| service)),

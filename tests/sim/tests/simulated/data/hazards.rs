@@ -41,6 +41,46 @@ async fn no_command_starts_a_second_database_server() {
     assert_shared(shop.client().rollback(&name("shop"), Some(revision)).await);
 }
 
+fn on_file_server(mut compose: Value) -> Value {
+    compose["volumes"]["data"] =
+        json!({"driver_opts": {"type": "nfs", "o": "addr=nas", "device": ":/shop"}});
+    compose
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_database_on_a_file_server_leaves_a_lost_node_only_as_a_singleton() {
+    let mut compose = on_file_server(database(&["data"]));
+    let shop = Shop::with(&compose, &json!({})).await;
+
+    compose["services"]["db"]["labels"] = json!({"jaco.io/reschedule-after": "10s"});
+    let refused = shop.try_apply("shop", &compose, &json!({}), &[]).await;
+    assert_asks(refused, Hazard::VolumeShared, "jaco.io/reschedule-after");
+
+    compose["services"]["db"]["labels"]["jaco.io/singleton"] = json!("true");
+    shop.apply(&compose, &json!({})).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_database_on_a_file_server_has_one_server_while_its_node_is_cut_off() {
+    for is_sidecar in [false, true] {
+        let mut compose = on_file_server(database(&["data"]));
+        if is_sidecar {
+            compose["services"]["vpn"] = json!({"image": "app:1"});
+            compose["services"]["db"]["network_mode"] = json!("service:vpn");
+        }
+        let mut shop = Shop::with(&compose, &json!({})).await;
+
+        shop.site.set_isolated(shop.locate("shop/data").0, true);
+        sleep(Duration::from_mins(3)).await;
+
+        let hosts = shop.site.cluster.hosts().iter();
+        let servers = hosts.flat_map(|host| host.engine().containers()).filter(|container| {
+            container.status.is_alive() && container.labels[label::SERVICE] == "db"
+        });
+        assert_eq!(servers.count(), 1, "as a sidecar: {is_sidecar}");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_database_in_an_image_of_its_own_is_recognised_by_its_path() {
     let db = json!({"image": "shop-db:1", "volumes": ["data:/var/lib/mysql"]});
