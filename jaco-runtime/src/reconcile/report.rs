@@ -69,8 +69,9 @@ pub struct AgentReport {
 
 /// Time in which changes are collected into one report.
 const BATCH_DELAY: Duration = Duration::from_millis(20);
-/// First and longest delay before a difference is sent again.
-const RESEND_DELAYS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+/// First and longest delay before a difference is sent again. A new leader waits ten seconds for reports before it lets a
+/// rollout time out.
+const RESEND_DELAYS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
 
 /// The state of a replica as its worker sees it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

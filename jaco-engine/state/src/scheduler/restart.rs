@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
-use jaco_model::model::{Health, Node, Replica, ReplicaState, ServiceDefinition, Span, Timestamp};
+use jaco_model::model::{Health, Replica, ReplicaState, ServiceDefinition, Span, Timestamp};
 
+use super::pass::Pass;
 use crate::assignment::depend;
 
 /// The progress of a replica.
@@ -24,18 +25,19 @@ pub(super) enum ReplicaProgress {
 
 /// Number of failed attempts to fetch an image that make a step fail.
 pub(crate) const MAX_PULL_FAILURES: u32 = 3;
-/// Minimum time since the last change of its state before a replica times out.
+/// Minimum time since the last change of its state, or of the leader, before a replica times out.
 const MIN_RECOVERY_TIME: Duration = Duration::from_secs(10);
 
-/// Returns the progress of a replica at `now`. Fetching the image does not count towards the step's `timeout`. A job has
+/// Returns the progress of a replica. Fetching the image does not count towards the step's `timeout`. A job has
 /// none: it fails when its node gives it up.
 pub(super) fn progress(
+    pass: &Pass<'_>,
     replica: &Replica,
-    node: Option<&Node>,
     monitor: Span,
     timeout: Option<Span>,
-    now: Timestamp,
 ) -> ReplicaProgress {
+    let now = pass.now;
+    let node = pass.state.node(replica.node);
     let seen = &replica.observed;
     if !replica.has_ended() && node.is_some_and(|n| !n.condition.holds_replicas()) {
         return ReplicaProgress::Lost;
@@ -85,8 +87,9 @@ pub(super) fn progress(
     let Some((started, timeout)) = started.zip(timeout) else {
         return ReplicaProgress::UnderWay(None);
     };
-    // A replica that ran and was restarted gets some time to recover.
-    let limit = started.after(timeout.to_std()).max(replica.observed_at.after(MIN_RECOVERY_TIME));
+    // A replica that ran and was restarted gets some time to recover, and its node some time to tell a new leader.
+    let last_news = replica.observed_at.max(pass.readings.leading_since);
+    let limit = started.after(timeout.to_std()).max(last_news.after(MIN_RECOVERY_TIME));
     if limit > now {
         return ReplicaProgress::UnderWay(Some(limit));
     }

@@ -47,10 +47,7 @@ impl<'a> ServiceInput<'a> {
         let state = pass.state;
         let is_job = self.planned.schedule.mode == Mode::Job;
         let timeout = (!is_job).then_some(state.settings().rollout_step_timeout);
-        let of = |replica: &Replica, monitor| {
-            let node = state.node(replica.node).map(|n| &**n);
-            progress(replica, node, monitor, timeout, pass.now)
-        };
+        let of = |replica: &Replica, monitor| progress(pass, replica, monitor, timeout);
         let mut found = of(replica, self.monitor());
         if let Some(watch) = self.watch {
             found = watch.judge(replica, found, pass.now);

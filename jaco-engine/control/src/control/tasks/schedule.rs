@@ -46,6 +46,7 @@ pub(in crate::control) struct Schedule {
     sessions: Sessions,
     lost: LostNodes,
     former_hosts: FormerHosts,
+    leading_since: Timestamp,
     /// The state of the last pass; `None` before the first pass of a term.
     seen: Option<Arc<State>>,
     /// Deployments whose last batch was not applied.
@@ -61,6 +62,7 @@ impl Schedule {
         let (sampler, lost, seen, retries, refusals, timers) = Default::default();
         let former_hosts = FormerHosts::new();
         let sessions = Sessions::default();
+        let leading_since = clock.now();
         Self {
             propose,
             clock,
@@ -68,6 +70,7 @@ impl Schedule {
             sessions,
             lost,
             former_hosts,
+            leading_since,
             seen,
             retries,
             refusals,
@@ -97,7 +100,9 @@ impl Schedule {
         for (node, since) in lost_since.iter_mut().filter(|(id, _)| state.is_former_member(**id)) {
             *since = self.former_hosts.lost_since(*node, now);
         }
-        Readings { pressure, lost_since }
+        // The clock may have been set back.
+        self.leading_since = self.leading_since.min(now);
+        Readings { pressure, lost_since, leading_since: self.leading_since }
     }
 
     /// Returns the deployments to plan: those that have changed, those whose batch was not applied, and those that are

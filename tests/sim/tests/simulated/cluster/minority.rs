@@ -1,10 +1,13 @@
 //! Tests the smaller side of a partition: it marks responses as stale, refuses writes, and keeps its
 //! containers running.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use jaco_client::StatusQuery;
-use jaco_model::{error::ErrorCode, model::NodeStatus};
+use jaco_client::{Apply, StatusQuery};
+use jaco_model::{
+    error::ErrorCode,
+    model::{NodeStatus, Replica, ReplicaState},
+};
 use jaco_sim::scenario::Deployment;
 use tokio::time::Instant;
 
@@ -46,6 +49,34 @@ async fn a_node_that_is_cut_off_answers_with_what_it_knows_and_keeps_what_runs()
     })
     .await;
     sim.wait_same_state(&[0, 1, 2]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_good_release_outlasts_a_time_without_a_leader() {
+    for seconds in [45, 58, 200] {
+        let sim = Sim::of(3).await;
+        let apply = |image: &str| Apply {
+            jaco: "deployment: blog".into(),
+            compose: format!("services: {{web: {{image: '{image}'}}}}"),
+            ..Apply::default()
+        };
+        sim.client(0).apply(apply("blog:1")).await.unwrap();
+        tokio::time::sleep(Duration::from_secs(10)).await;
+
+        sim.client(0).apply(apply("blog:2")).await.unwrap();
+        let is_starting = |replica: &Arc<Replica>| replica.observed.state == ReplicaState::Starting;
+        sim.until("a start", |s| s.state(0).replicas().any(is_starting).then_some(())).await;
+        for node in ["a", "b", "c"] {
+            sim.network().isolate(node);
+        }
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        sim.network().heal();
+        tokio::time::sleep(Duration::from_secs(30)).await;
+
+        let state = sim.state(0);
+        let rollout = state.deployments().find_map(|row| row.rollout.as_ref()).unwrap();
+        assert!(rollout.ended_at.is_some() && rollout.reason.is_none(), "{seconds}: {rollout:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
