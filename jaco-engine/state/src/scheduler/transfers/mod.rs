@@ -318,14 +318,13 @@ pub fn find_oldest_trash<'a>(
     node: &NodeName,
     now: Timestamp,
 ) -> Option<&'a VolumeCopy> {
-    if state.tombstones_on(node).next().is_some() {
+    // During an upgrade, the state machine would accept the deletion before the problem.
+    if state.tombstones_on(node).next().is_some() || !state.has_reported_disk(node, now) {
         return None;
     }
 
     let trash = state.copies().filter(|copy| copy.role == CopyRole::Trash && copy.node == *node);
-    let oldest =
-        trash.filter(|copy| !state.is_copy_in_use(copy)).min_by_key(|copy| copy.expires_at)?;
-    state.find_reason_to_keep(oldest, DeletionCause::OutOfSpace, now).is_none().then_some(oldest)
+    trash.filter(|copy| !state.is_copy_in_use(copy)).min_by_key(|copy| copy.expires_at)
 }
 
 /// The work that keeps the copies and backups of one node current.

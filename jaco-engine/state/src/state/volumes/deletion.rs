@@ -44,7 +44,7 @@ impl State {
         }
     }
 
-    fn has_reported_disk(&self, node: &NodeName, now: Timestamp) -> bool {
+    pub(crate) fn has_reported_disk(&self, node: &NodeName, now: Timestamp) -> bool {
         let problem = self.monitoring().find_open(&ProblemSubject::Disk(node.clone()).to_string());
         problem.is_some_and(|problem| now.since(problem.since) >= FULL_DISK_GRACE)
     }
