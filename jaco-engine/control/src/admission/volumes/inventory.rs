@@ -96,7 +96,9 @@ pub(crate) type Inventories = BTreeMap<NodeId, NodeInventory>;
 impl NodeInventory {
     /// Returns whether the node has the data that is recorded under this name.
     pub fn has_recorded(&self, name: &StorageName) -> bool {
+        // The apply gives data that was left in place its row back.
         self.volumes.get(name).is_some_and(|found| !found.is_other_data)
+            || self.left_data.contains_key(name)
     }
 }
 

@@ -152,7 +152,8 @@ async fn a_directory_that_a_deletion_has_left_remembers_its_image() {
     shop.delete(true).await;
     assert_asks(shop.apply_at_home("postgres:15", &json!({})).await, Hazard::ImageDowngraded, DATA);
 
-    shop.apply_at_home("postgres:16", &json!({})).await.unwrap();
+    let applied = shop.apply_at_home("postgres:16", &json!({})).await.unwrap();
+    assert!(!format!("{applied:?}").contains("vanished"), "{applied:?}");
     shop.delete(true).await;
     fs::remove_dir_all(shop.locate_directory()).unwrap();
     let applied = shop.apply_at_home("postgres:15", &json!({})).await.unwrap();
