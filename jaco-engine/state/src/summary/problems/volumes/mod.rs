@@ -82,13 +82,15 @@ pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
             continue;
         }
 
-        // Under the outage of the volume's node, nobody would see why that outage lasts.
-        let own_node = if is_blocked { None } else { state.node(record.volume.node) };
+        let own_outage = state.node(record.volume.node).and_then(|node| identify_outage(node));
         let copy_node = copy.and_then(|copy| state.node_named(&copy.node));
-        let outage = own_node.into_iter().chain(copy_node).find_map(|node| identify_outage(node));
+        let copy_outage = copy_node.and_then(|node| identify_outage(node));
+        let same_cause = found.iter().filter(|other| other.cause == cause);
+        let outages = own_outage.clone().into_iter().chain(copy_outage);
+        let mut origins = outages.chain(same_cause.map(|other| other.symptom.root()));
 
-        let same_cause = found.iter().find(|other| other.cause == cause);
-        let origin = outage.or(same_cause.map(|other| other.symptom.root()));
+        // Under the outage of the volume's node, nobody would see why that outage lasts.
+        let origin = origins.find(|origin| !is_blocked || Some(origin) != own_outage.as_ref());
         found.push(VolumeSymptom { symptom: symptom.with_origin(origin), cause });
     }
 
