@@ -288,6 +288,8 @@ impl Node {
             Ok(_) => Ok(()),
             Err(_) => {
                 self.supervisor.abort();
+                // It holds the lock of the data directory until it is dropped.
+                let _ = (&mut self.supervisor).await;
                 Err(StopTimeout)
             }
         }
