@@ -483,7 +483,7 @@ impl Builder {
             ports,
             _held_ports: held_ports,
             ports_open: stop.child_token(),
-            server: Server::new(Arc::clone(&api)).map_err(NodeError::Services)?,
+            server: Server::new(Arc::clone(&api)),
             api,
             membership,
             consensus: None,

@@ -111,9 +111,6 @@ pub enum NodeError {
     /// The certificate store of the ingress cannot be read.
     #[error("cannot read the certificate store")]
     Certificates(#[source] jaco_ingress::CertStoreError),
-    /// The gRPC services cannot be built.
-    #[error("cannot build the gRPC services")]
-    Services(#[source] tonic_reflection::server::Error),
 }
 
 impl From<NodeError> for ApiError {

@@ -94,14 +94,9 @@ pub fn joined_peers(
 }
 
 /// Returns the server of a member: the services for operators and those for other members.
-///
-/// # Errors
-/// As [`Server::new`].
-pub fn member_server(
-    api: Arc<Api>,
-    peers: &PeerServer,
-) -> Result<Server, tonic_reflection::server::Error> {
-    Ok(Server::new(api)?.with_internal(peers))
+#[must_use]
+pub fn member_server(api: Arc<Api>, peers: &PeerServer) -> Server {
+    Server::new(api).with_internal(peers)
 }
 
 /// The steps in which a node creates a cluster.

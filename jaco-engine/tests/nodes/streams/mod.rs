@@ -181,7 +181,7 @@ async fn server(
         attempts: Mutex::<Attempts>::default(),
     };
     let peers = PeerServer::new(&raft, cluster(world), Arc::new(|_| None));
-    member_server(Arc::new(api), &peers).unwrap()
+    member_server(Arc::new(api), &peers)
 }
 
 impl TwoNodes {

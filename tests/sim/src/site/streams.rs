@@ -102,7 +102,7 @@ impl Streams {
             streams: TaskTracker::new(),
             attempts: Mutex::default(),
         };
-        Some(member_server(Arc::new(api), &peers).expect("the node has read the same descriptors"))
+        Some(member_server(Arc::new(api), &peers))
     }
 }
 

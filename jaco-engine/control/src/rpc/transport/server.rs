@@ -1,6 +1,10 @@
 //! One server per listener, all with the same services behind the same gate.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{
+    io,
+    sync::{Arc, LazyLock},
+    time::Duration,
+};
 
 use futures::Stream;
 use hyper_util::rt::TokioIo;
@@ -60,6 +64,15 @@ const MAX_FRAME_BYTES: u32 = 256 << 10;
 /// Bytes in flight of a connection inside the process.
 const DUPLEX_BUFFER: usize = 64 << 10;
 
+/// The nodes of a process share this service, because it takes longer to build than the rest of a node.
+static REFLECTION: LazyLock<Routes> = LazyLock::new(|| {
+    let reflection = tonic_reflection::server::Builder::configure()
+        .register_encoded_file_descriptor_set(pb::DESCRIPTORS)
+        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+        .build_v1();
+    Routes::new(reflection.expect("the descriptors are part of the program"))
+});
+
 /// The services of one node.
 #[derive(Clone)]
 pub struct Server {
@@ -70,21 +83,17 @@ pub struct Server {
 
 impl Server {
     /// Creates the services over this node's [`Api`].
-    ///
-    /// # Errors
-    /// When the descriptors that reflection serves cannot be read.
-    pub fn new(api: Arc<Api>) -> Result<Self, tonic_reflection::server::Error> {
+    #[must_use]
+    pub fn new(api: Arc<Api>) -> Self {
         let (health, healthy) = tonic_health::server::health_reporter();
         drop(health);
-        let reflection = tonic_reflection::server::Builder::configure()
-            .register_encoded_file_descriptor_set(pb::DESCRIPTORS)
-            .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-            .build_v1()?;
         let deploy = DeployServer::new(deployments::DeployService(Arc::clone(&api)))
             .max_decoding_message_size(MAX_REQUEST_BYTES);
         let images = ImagesServer::new(images::ImageService(Arc::clone(&api)))
             .max_decoding_message_size(images::MAX_MESSAGE_BYTES);
-        let services = Routes::new(ClusterServer::new(cluster::ClusterService(Arc::clone(&api))))
+        let services = REFLECTION
+            .clone()
+            .add_service(ClusterServer::new(cluster::ClusterService(Arc::clone(&api))))
             .add_service(NodesServer::new(nodes::NodeService(Arc::clone(&api))))
             .add_service(EdgeServer::new(edge::EdgeService(Arc::clone(&api))))
             .add_service(ReposServer::new(repos::RepoService(Arc::clone(&api))))
@@ -130,9 +139,8 @@ impl Server {
             .add_service(UpgradesServer::new(upgrades::UpgradeService(Arc::clone(&api))))
             .add_service(RegistriesServer::new(registries::RegistryService(Arc::clone(&api))))
             .add_service(JoinServer::new(join::JoinService(Arc::clone(&api))))
-            .add_service(healthy)
-            .add_service(reflection);
-        Ok(Self { api, services, delegation: None })
+            .add_service(healthy);
+        Self { api, services, delegation: None }
     }
 
     /// Returns a client in this process that has only the permissions of a delegation. Its server
