@@ -236,6 +236,11 @@ impl FakeRuntime {
         self.lock().refusals.entry(op).or_default().push_back(error);
         self
     }
+    /// Drops the failures of [`Self::fail_next`] that no request has met.
+    pub fn cancel_failures(&self) -> &Self {
+        self.lock().refusals.clear();
+        self
+    }
     /// Stops answering requests. Containers keep running.
     pub fn disconnect(&self) -> &Self {
         let mut world = self.lock();

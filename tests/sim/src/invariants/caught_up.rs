@@ -3,10 +3,11 @@
 //! that has waited in vain for a quorum restarts the containers of its services, and a node opens its store of copies
 //! for another one, which creates that volume unless it exists.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use jaco_engine::testing::engine::Act;
 use jaco_model::model::COPIES_VOLUME_PREFIX;
+use jaco_runtime::container::label;
 
 use super::{Broken, Invariant};
 use crate::world::{World, observer::ObservedAct};
@@ -14,7 +15,24 @@ use crate::world::{World, observer::ObservedAct};
 /// A node waits ten seconds for a quorum. The observer learns of its start up to a step later.
 const MIN_QUORUM_WAIT: Duration = Duration::from_secs(9);
 
-pub(super) struct CaughtUp;
+#[derive(Default)]
+pub(super) struct CaughtUp {
+    /// The host, the name and the generation of each container that was created.
+    created: BTreeSet<(String, String, Option<String>)>,
+}
+
+impl CaughtUp {
+    /// Returns whether a node creates a container that it has had before.
+    fn creates_again(&mut self, seen: &ObservedAct) -> bool {
+        let Act::Create(name, labels) = &seen.act else { return false };
+        let container = (seen.host.clone(), name.clone(), labels.get(label::GENERATION).cloned());
+        if seen.done {
+            self.created.insert(container);
+            return false;
+        }
+        self.created.contains(&container)
+    }
+}
 
 impl Invariant for CaughtUp {
     fn name(&self) -> &'static str {
@@ -27,7 +45,8 @@ impl Invariant for CaughtUp {
             let removed = seen.member.is_some_and(|id| world.replay.newest().node(id).is_none());
             removed && matches!(seen.act, Act::Stop(_) | Act::RemoveNetwork(_))
         };
-        let resumes = seen.restarts_service && seen.uptime >= MIN_QUORUM_WAIT;
+        let restarts = self.creates_again(seen) || seen.restarts_service;
+        let resumes = restarts && seen.uptime >= MIN_QUORUM_WAIT;
         let opens_store =
             matches!(&seen.act, Act::CreateVolume(name) if name.starts_with(COPIES_VOLUME_PREFIX));
         match seen.caught_up {

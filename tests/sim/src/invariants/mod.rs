@@ -106,7 +106,7 @@ impl Invariants {
                 Box::new(acknowledged::Acknowledged::default()),
                 Box::new(addresses::Addresses::default()),
                 Box::new(sidecars::SidecarPlacement),
-                Box::new(caught_up::CaughtUp),
+                Box::new(caught_up::CaughtUp::default()),
                 Box::new(cron::Cron::default()),
                 Box::new(equal::Equal::default()),
                 Box::new(floor::Floor),

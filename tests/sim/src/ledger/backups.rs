@@ -41,6 +41,8 @@ pub(crate) struct BackupLedger {
     rules: Vec<BTreeMap<String, u32>>,
     /// True if the cluster was restored, which may bring back any earlier rule.
     has_gone_back: bool,
+    /// The last time at which each node has lost its backups.
+    released_at: BTreeMap<NodeName, Timestamp>,
 }
 
 impl BackupLedger {
@@ -59,14 +61,17 @@ impl BackupLedger {
             let history = Write::from_size(stored.bytes).map(|last| writes.history_of(last));
             (to_ledger_id(&stored.volume.id), history)
         });
+        let node = backup.node.clone().filter(|_| !backup.is_on_network);
+        // Its transfer may end after its node has lost it.
+        let released_at = node.as_ref().and_then(|node| self.released_at.get(node));
         let seen = self.seen.entry(backup.id.clone()).or_insert(SeenBackup {
             taken_at: backup.taken_at,
-            node: backup.node.clone().filter(|_| !backup.is_on_network),
+            node,
             volumes: volumes.collect(),
             first_rule: self.rules.len().saturating_sub(1),
             is_manual,
             is_kept: false,
-            is_owed: true,
+            is_owed: released_at.is_none_or(|at| *at < backup.taken_at),
         });
         seen.is_manual |= is_manual;
     }
@@ -82,14 +87,19 @@ impl BackupLedger {
     }
 
     /// Gives up the backups on a node, because its disk is lost or it was removed by force.
-    pub(crate) fn release_node(&mut self, node: &NodeName) {
+    pub(crate) fn release_node(&mut self, node: &NodeName, now: Timestamp) {
+        self.released_at.insert(node.clone(), now);
         for backup in self.seen.values_mut().filter(|backup| backup.node.as_ref() == Some(node)) {
             backup.is_owed = false;
         }
     }
 
     /// Checks that a node which has left without `--force` had no history's newest backup.
-    pub(crate) fn check_departure(&mut self, node: &NodeName) -> Result<(), Violation> {
+    pub(crate) fn check_departure(
+        &mut self,
+        node: &NodeName,
+        now: Timestamp,
+    ) -> Result<(), Violation> {
         for backup in self.seen.values().filter(|b| b.is_owed && b.node.as_ref() == Some(node)) {
             for volume in backup.volumes.keys() {
                 if self.count_successors(backup, volume) == Some(0) {
@@ -100,7 +110,7 @@ impl BackupLedger {
                 }
             }
         }
-        self.release_node(node);
+        self.release_node(node, now);
         Ok(())
     }
 

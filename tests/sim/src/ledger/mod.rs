@@ -36,7 +36,7 @@ use self::{
 };
 pub(crate) use self::{
     names::select_volumes,
-    writers::{Writer, list_writers},
+    writers::{Writer, list_caches, list_writers},
 };
 use crate::{invariants::Checked, site::Site};
 

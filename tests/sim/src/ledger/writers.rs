@@ -50,6 +50,13 @@ pub(crate) fn list_writers(site: &Site) -> Vec<Writer> {
     writers
 }
 
+/// Lists the volumes that the active revisions call disposable.
+pub(crate) fn list_caches(state: &State) -> BTreeSet<String> {
+    let policies = state.services_in_force().flat_map(|(.., own)| &own.schedule.copy_policies);
+    let disposable = policies.filter(|(_, policy)| policy.is_disposable);
+    disposable.map(|(name, _)| to_ledger_id(&state.describe_volume(name))).collect()
+}
+
 impl Ledger {
     /// Lets each running container write once to each of its volumes.
     pub(crate) fn write(&mut self, site: &Site) -> Checked {
@@ -57,7 +64,9 @@ impl Ledger {
         self.follow_transfers(site);
         self.accept_failovers(&state);
         self.accept_removals(&state);
-        self.accept_revisions(&state);
+        self.accept_rollbacks(&state);
+        let caches = list_caches(&state);
+        caches.iter().for_each(|cache| self.writes.give_up(cache));
 
         let mut database_files = BTreeSet::new();
         for writer in list_writers(site) {
@@ -77,14 +86,19 @@ impl Ledger {
                 let found = files::read(&directory).pop();
                 self.writes.check_found(&volume, found)?;
                 let has_tables = writer.is_database && position == 0;
+                // Any image may start on a cache.
+                let is_cache = caches.contains(&volume);
+                let tables = found.filter(|_| !is_cache);
                 let write =
-                    if has_tables && self.images.check_start(application, &writer.image, found)? {
+                    if has_tables && self.images.check_start(application, &writer.image, tables)? {
                         files::ruin(&directory);
                         self.writes.acknowledge_ruin(&volume, found)
                     } else {
                         self.writes.acknowledge(&volume, found)
                     };
-                self.images.set_author(write, &writer.image);
+                if !is_cache {
+                    self.images.set_author(write, &writer.image);
+                }
                 self.writes.set_time(write, site.now());
                 files::append(&directory, write, host.clock().file_time());
                 self.homes.extend(node.map(|node| (volume, node.id)));
@@ -106,15 +120,9 @@ impl Ledger {
         }
     }
 
-    /// Gives up the volumes that the active revisions call disposable. A database that has failed
-    /// may return to its previous image.
-    fn accept_revisions(&mut self, state: &State) {
-        for (deployment, _, service) in state.services_in_force() {
-            let policies = service.schedule.copy_policies.iter();
-            for (name, _) in policies.filter(|(_, policy)| policy.is_disposable) {
-                self.writes.give_up(&state.describe_volume(name));
-            }
-
+    /// Lets a database that has failed return to its previous image.
+    fn accept_rollbacks(&mut self, state: &State) {
+        for (deployment, ..) in state.services_in_force() {
             let origin = state.active_revision(deployment).map(|revision| revision.origin);
             let rollout = state.deployment(deployment).and_then(|row| row.rollout.as_ref());
             let is_rolling = rollout.is_some_and(|rollout| rollout.ended_at.is_none());

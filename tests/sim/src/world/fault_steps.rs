@@ -63,6 +63,7 @@ impl World {
             self.take_step(step).await;
         }
         for host in self.site.hosts() {
+            self.site.cluster.host(host).engine().cancel_failures();
             self.start(host).await;
         }
         self.follow_hosts();

@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use jaco_client::Manifest;
 use jaco_model::model::{CopyRole, DeploymentName, Intent, VolumeDetails, VolumeState};
+use jaco_state::state::is_host_path;
 
 use super::{
     operator::{Attempt, Checked, Operator},
@@ -116,8 +117,12 @@ impl Operator<'_> {
             }
         }
         let directory = format!("{name}/./data");
-        let is_moved =
-            |volume: &VolumeDetails| volume.id == *directory && volume.state == VolumeState::InUse;
+        // A volume that began on another machine has nothing to do with the directory.
+        let is_moved = |volume: &VolumeDetails| {
+            volume.id == *directory
+                && volume.state == VolumeState::InUse
+                && is_host_path(&volume.summary.name)
+        };
         if with_volumes && self.world.is_upgraded() && volumes.iter().any(is_moved) {
             self.world.ledger.writes.note_deleted(&directory);
         }

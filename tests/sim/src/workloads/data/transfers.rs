@@ -21,7 +21,7 @@ use crate::{
     invariants::Violation,
     ledger::{
         files::{self, Write},
-        list_writers,
+        list_caches, list_writers,
         names::{to_application, to_ledger_id},
     },
     world::World,
@@ -173,11 +173,13 @@ impl Operator<'_> {
             installs.extend(restore.emptied.iter().map(|volume| (to_ledger_id(&volume.id), None)));
         }
 
+        let caches = list_caches(&self.world.site.state());
         for writer in &writers {
             let ids = || writer.volumes.iter().map(|(id, _)| id);
             if !may_leave_out
                 && ids().any(|id| *id == to_ledger_id(named))
-                && let Some(left) = ids().find(|id| !installs.contains_key(*id))
+                && let Some(left) =
+                    ids().find(|id| !installs.contains_key(*id) && !caches.contains(*id))
             {
                 return Err(Violation {
                     invariant: "the volumes of a writer are of one instant",

@@ -6,7 +6,7 @@ use jaco_client::{
 };
 use jaco_engine::testing::cluster::{EPOCH, host_name};
 use jaco_model::model::{
-    Availability, ClusterProblem, OperatorAction as Action, Remedy, Span, Timestamp,
+    Availability, ClusterProblem, OperatorAction as Action, ProblemKind, Remedy, Span, Timestamp,
 };
 
 use super::{
@@ -53,7 +53,8 @@ impl ReportsRun<'_> {
     /// Returns the removal of a lost host on which only other workloads wait. The cluster never
     /// advises to give up data that has no copy.
     fn give_up_foreign_data(&self, problems: &[ClusterProblem]) -> Option<Remedy> {
-        let mut waiting = problems.iter().flat_map(|problem| &problem.deployments).peekable();
+        let outages = problems.iter().filter(|problem| problem.kind == ProblemKind::NodeDown);
+        let mut waiting = outages.flat_map(|problem| &problem.deployments).peekable();
         waiting.peek()?;
         let site = &self.world.site;
         let lost = site.hosts().find(|at| site.is_listed(*at) && !site.is_reachable(*at))?;
