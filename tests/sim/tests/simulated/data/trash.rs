@@ -222,3 +222,17 @@ async fn a_deletion_leaves_the_volume_of_a_host_that_joins_while_it_waits() {
     shop.skip(9 * DAY).await;
     assert_eq!(fs::read_to_string(directory.join("file")).unwrap(), "rows");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_with_another_key_does_not_start_empty_beside_its_trash_unnoticed() {
+    let with_key = |key: &str| {
+        let mut compose = database(&[key]);
+        compose["volumes"][key] = json!({"name": "tables"});
+        compose
+    };
+    let shop = Shop::with(&with_key("data"), &json!({})).await;
+    shop.write("shop/data", "rows");
+    shop.delete(true).await;
+
+    assert_warns(&shop.apply(&with_key("files"), &json!({})).await, "earlier data of that name");
+}

@@ -105,7 +105,10 @@ impl<'a> Comparison<'a> {
             return None;
         }
         let id = self.describe(name);
-        let hint = self.suggest_recovery(&id)?;
+        // The volume may have had another key or another owner.
+        let copied = self.state.copies().filter_map(|copy| copy.find_volume(name));
+        let mut ids = std::iter::once(id.as_str()).chain(copied.map(|volume| volume.id.as_str()));
+        let hint = ids.find_map(|id| self.suggest_recovery(id))?;
 
         let is_harmful = self
             .state
