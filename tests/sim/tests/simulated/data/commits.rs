@@ -146,6 +146,40 @@ async fn a_revert_does_not_downgrade_a_database() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_month_with_backups_and_an_anonymous_volume_asks_nothing() {
+    let mut compose = with_web(database(&["data"]));
+    compose["services"]["redis"] = json!({"image": "redis:7", "volumes": ["/data"]});
+    let mut shop = Shop::with_commit(&compose).await;
+    shop.site.outside.forge.push(
+        REPO,
+        &[("shop/jaco.yaml", "deployment: shop\nvolumes: {data: {backup: '0 3 * * *'}}")],
+    );
+
+    for day in 1..=30 {
+        // Every seventh release is reverted.
+        let release = if day % 7 == 0 { day - 2 } else { day };
+        compose["services"]["web"]["image"] = json!(format!("app:{release}"));
+        compose["services"]["db"]["environment"] =
+            json!({"MAX_CONNECTIONS": (100 + day / 10).to_string()});
+        shop.push(&[("shop", &compose)]);
+        shop.assert_deployed("shop").await;
+
+        if day % 5 == 0 {
+            shop.publish("postgres:15", &day.to_string());
+            shop.publish("redis:7", &day.to_string());
+            shop.update().await;
+        }
+        if day % 4 == 0 {
+            shop.client().restart(&name("shop"), &[]).await.unwrap();
+            shop.settle().await;
+        }
+        shop.skip(DAY).await;
+        shop.settle().await;
+    }
+    assert_eq!(shop.read("shop/data"), "rows");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_second_stack_with_its_own_database_asks_nothing() {
     let shop = Shop::with_commit(&database(&["data"])).await;
     shop.push(&[("shop", &with_web(database(&["data"]))), ("blog", &database(&["data"]))]);

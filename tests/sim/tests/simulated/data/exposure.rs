@@ -229,6 +229,20 @@ async fn a_standing_copy_whose_files_are_deleted_is_taken_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_volume_that_waits_for_a_promotion_is_listed_with_its_copy() {
+    let mut shop = Shop::with(&database(&["data"]), &json!({"data": {"copy": "1m"}})).await;
+    shop.write("shop/data", "rows");
+    sleep(Duration::from_mins(2)).await;
+    let node = shop.node_of("shop/data");
+    shop.lose(&node).await;
+    shop.give_up(&node).await;
+
+    let exposure = assess(&shop, "shop/data").await;
+    assert_eq!((exposure.node, exposure.services), (None, vec!["shop/db".to_owned()]));
+    assert!(exposure.if_node_lost.recovery_point().is_some());
+}
+
+#[tokio::test(start_paused = true)]
 async fn backups_that_are_deleted_on_their_node_do_not_count() {
     let shop = Shop::with(&database(&["data"]), &json!({})).await;
     let backup = shop.back_up("shop/data").await;

@@ -44,6 +44,20 @@ impl Shop {
         shop
     }
 
+    /// Returns the compose file too.
+    async fn with_external_rows(image: &str) -> (Self, Value) {
+        let shop = Self::start().await;
+        let request = VolumeRequest { name: "tables".to_owned(), ..VolumeRequest::default() };
+        shop.site.cluster.host(1).engine().create_volume(&request).await.unwrap();
+        let mut compose = with_image(database(&["data"]), image);
+        compose["volumes"]["data"] = json!({"name": "tables", "external": true});
+
+        shop.publish(image, "good");
+        shop.apply(&compose, &json!({})).await;
+        shop.write(DATA, "rows");
+        (shop, compose)
+    }
+
     pub(super) async fn update(&self) {
         self.client().update_images(&name("shop"), &UpdateOptions::new()).await.unwrap();
         self.settle().await;
@@ -306,13 +320,7 @@ async fn a_volume_that_the_backup_has_only_planned_is_not_created_beside_its_dat
 
 #[tokio::test(start_paused = true)]
 async fn an_external_volume_remembers_its_image_after_its_deployment_is_deleted() {
-    let shop = Shop::start().await;
-    let request = VolumeRequest { name: "tables".to_owned(), ..VolumeRequest::default() };
-    shop.site.cluster.host(1).engine().create_volume(&request).await.unwrap();
-    let mut compose = with_image(database(&["data"]), "acme/postgres:16");
-    compose["volumes"]["data"] = json!({"name": "tables", "external": true});
-    shop.apply(&compose, &json!({})).await;
-    shop.write(DATA, "rows");
+    let (shop, compose) = Shop::with_external_rows("acme/postgres:16").await;
     shop.delete(true).await;
 
     let older = with_image(compose.clone(), "acme/postgres:15");
@@ -321,6 +329,31 @@ async fn an_external_volume_remembers_its_image_after_its_deployment_is_deleted(
         assert_asks(result, Hazard::ImageDowngraded, "acme/postgres:16");
     }
     shop.apply(&compose, &json!({})).await;
+    assert_eq!(shop.read(DATA), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_external_volume_that_was_left_keeps_its_rejected_builds() {
+    let (shop, compose) = Shop::with_external_rows("acme/postgres:15").await;
+    shop.ruin().await;
+    shop.roll_back_with_data().await;
+    shop.delete(true).await;
+
+    assert_warns(&shop.apply(&compose, &json!({})).await, "keeps its digest");
+    assert!(shop.has_build("good"));
+    assert_eq!(shop.read(DATA), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_external_volume_that_was_left_gets_a_safety_point() {
+    let (shop, compose) = Shop::with_external_rows("acme/postgres:15").await;
+    shop.delete(true).await;
+    shop.publish("acme/postgres:15", "bad");
+    shop.apply(&compose, &json!({})).await;
+    shop.write(DATA, "ruins");
+
+    shop.roll_back_with_data().await;
+    assert!(shop.has_build("good"));
     assert_eq!(shop.read(DATA), "rows");
 }
 

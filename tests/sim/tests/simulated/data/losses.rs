@@ -350,3 +350,27 @@ async fn a_superseded_copy_is_removed_if_all_its_volumes_exist() {
     assert_eq!(list_copies_of(&shop, "shop/uploads"), []);
     assert_eq!(list_copies_of(&shop, "shop/data").len(), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn no_kind_of_service_starts_on_an_empty_volume_in_place_of_its_own() {
+    let kinds = [
+        json!({"volumes": ["data:/data"], "deploy": {"mode": "global"}}),
+        json!({"volumes": ["data:/data"], "deploy": {"replicas": 2}}),
+        json!({"volumes": ["/data"], "deploy": {"mode": "global"}}),
+        json!({"volumes": ["/data"], "deploy": {"replicas": 2}}),
+    ];
+    for mut service in kinds {
+        service["image"] = json!("app:1");
+        let compose = json!({"services": {"app": service}, "volumes": {"data": {}}});
+        let shop = Shop::with(&compose, &json!({})).await;
+        shop.write("shop/data", "rows");
+        let (host, directory) = shop.locate("shop/data");
+        shop.client().stop(&name("shop")).await.unwrap();
+        let engine = shop.site.cluster.host(host).engine();
+        shop.wait_until("the stop", |_| engine.containers().is_empty()).await;
+
+        engine.remove_volume(directory.file_name().unwrap().to_str().unwrap()).await.unwrap();
+        shop.try_apply("shop", &compose, &json!({}), &[]).await.unwrap();
+        shop.wait_for_reason("no longer exists on this node").await;
+    }
+}
