@@ -235,7 +235,8 @@ pub(super) fn plan_until_rest(
         let found = check::violations(&before, &plan);
         prop_assert!(found.is_empty(), "{:?}\n{}", found, world.transcript());
         if let Some((state, first)) = &former {
-            let pair = PlanPair { before: state, first, between: &before, second: &plan };
+            let now = world.now();
+            let pair = PlanPair { before: state, first, between: &before, second: &plan, now };
             if let Some(text) = pair.describe_needless(world) {
                 let text = format!("{text}\nhistory:\n{}", world.transcript());
                 return Err(TestCaseError::fail(text));

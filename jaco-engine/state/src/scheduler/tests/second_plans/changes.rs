@@ -13,7 +13,10 @@ use jaco_model::model::{
 use super::{EnablingChange, PlanPair};
 use crate::{
     command::{Action, Reconcile, RolloutEnd},
-    scheduler::{Readings, input::ServiceInput, may_replace_outdated, pass::Pass},
+    scheduler::{
+        Readings, input::ServiceInput, may_replace_outdated, pass::Pass,
+        rollout::count_replacements,
+    },
     state::{RolloutFloor, State, rollout_floor},
 };
 
@@ -35,6 +38,7 @@ impl PlanPair<'_> {
         let step = SecondStep {
             before: self.before,
             between: self.between,
+            now: self.now,
             first,
             action,
             deployment: &batch.deployment,
@@ -42,6 +46,7 @@ impl PlanPair<'_> {
         };
         let checks = [
             (EnablingChange::RolloutEnded, step.was_needed_by_rollout()),
+            (EnablingChange::WatchEnded, step.follows_end_of_watch()),
             (EnablingChange::RollbackEnded, step.follows_end_of_rollback()),
             (EnablingChange::RestartReachedService, step.counts_since_restart()),
             (EnablingChange::AddressesChanged, step.waited_for_addresses()),
@@ -84,6 +89,7 @@ impl PlanPair<'_> {
 struct SecondStep<'a> {
     before: &'a State,
     between: &'a State,
+    now: Timestamp,
     /// The steps of the first plan for the same deployment.
     first: &'a [Action],
     action: &'a Action,
@@ -116,6 +122,13 @@ impl<'a> SecondStep<'a> {
             Slot::Index(_) => running <= floor,
         });
         has_ended && is_global && runs && is_needed
+    }
+
+    /// Returns whether a replica goes because more of the others count as settled since the end of the rollout.
+    fn follows_end_of_watch(&self) -> bool {
+        let has_ended = matches!(self.first.last(), Some(Action::EndRollout(_)));
+        let settled = |state| count_settled(state, self.deployment, self.service, self.now);
+        has_ended && removed(self.action).is_some() && settled(self.before) < settled(self.between)
     }
 
     /// Returns whether the service no longer needs a node for an old replica, because a rollback has ended.
@@ -282,14 +295,36 @@ fn service_of_replica<'a>(batch: &'a Reconcile, action: &'a Action) -> Option<&'
     }
 }
 
+/// Returns a service as a pass of the scheduler sees it.
+fn find_input<'a>(
+    pass: &Pass<'a>,
+    deployment: &DeploymentName,
+    service: &ServiceName,
+) -> Option<ServiceInput<'a>> {
+    let row = pass.state.deployment(deployment)?;
+    let revision = pass.state.active_revision(deployment)?;
+    let (name, planned) = revision.services.get_key_value(service)?;
+    Some(ServiceInput::new(pass, row, revision, name, planned))
+}
+
 /// Returns whether the running rollout replaces replicas of a service.
 fn is_rolled(state: &State, deployment: &DeploymentName, service: &ServiceName) -> bool {
     let readings = Readings::default();
     let pass = Pass::new(state, Timestamp(0), &readings);
-    let Some(row) = state.deployment(deployment) else { return false };
-    let Some(revision) = state.active_revision(deployment) else { return false };
-    let Some((name, planned)) = revision.services.get_key_value(service) else { return false };
-    ServiceInput::new(&pass, row, revision, name, planned).rolled
+    find_input(&pass, deployment, service).is_some_and(|input| input.rolled)
+}
+
+/// Returns the number of a service's current replicas that have settled.
+fn count_settled(
+    state: &State,
+    deployment: &DeploymentName,
+    service: &ServiceName,
+    now: Timestamp,
+) -> u32 {
+    let readings = Readings::default();
+    let pass = Pass::new(state, now, &readings);
+    let input = find_input(&pass, deployment, service);
+    input.map_or(0, |input| count_replacements(&pass, &input).settled)
 }
 
 /// Returns whether a service lacks virtual addresses, or one of its sidecars does.

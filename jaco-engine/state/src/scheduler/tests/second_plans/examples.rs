@@ -20,7 +20,8 @@ fn assert_enabled_by(world: &mut World, change: EnablingChange) {
     world.step();
     let between = Arc::clone(world.state());
     let second = world.plan();
-    let pair = PlanPair { before: &before, first: &first, between: &between, second: &second };
+    let now = world.now();
+    let pair = PlanPair { before: &before, first: &first, between: &between, second: &second, now };
     let mut found: Vec<_> = pair.explain().into_iter().map(|(.., change)| change).collect();
     found.dedup();
     assert_eq!(found, [Some(change)], "{second:?}\n{}", world.transcript());
@@ -51,6 +52,20 @@ fn nothing_else_is_planned_with_a_rollback() {
     world.step();
     world.enter("shop.web.3", ReplicaState::Failed, "exited with code 1");
     assert_enabled_by(&mut world, EnablingChange::RolloutGivenUp);
+}
+
+#[test]
+fn a_watched_replica_stands_in_for_another_when_the_rollout_has_ended() {
+    let mut world = World::new(&["a", "b", "c"]);
+    world.deploy("shop", &[("web", service(3), "web:1")]);
+    world.settle(&[]);
+    world.node_availability("a", Availability::Cordoned, false);
+    world.deploy("shop", &[("web", service(3), "web:2")]);
+    world.step();
+    world.enter("shop.web.1", ReplicaState::Starting, "restarted");
+    world.agents(&[]);
+    world.deploy("shop", &[("web", on_host("a", 1), "web:1")]);
+    assert_enabled_by(&mut world, EnablingChange::WatchEnded);
 }
 
 #[test]

@@ -10,7 +10,7 @@
 mod changes;
 mod examples;
 
-use jaco_model::model::{Intent, ServiceDefinition, UpdateConfig};
+use jaco_model::model::{Intent, ServiceDefinition, Timestamp, UpdateConfig};
 
 use crate::{
     command::{Action, Reconcile},
@@ -26,6 +26,8 @@ pub(super) enum EnablingChange {
     RolloutGivenUp,
     /// A rollout has ended. Until then, it needed this replica of a global service, which must leave its node.
     RolloutEnded,
+    /// A rollout has ended, and with it the watch over a replica. Until then, that one could not stand in for another.
+    WatchEnded,
     /// A rollback has ended. From then on, jobs that the failed rollout left on lost nodes wait there.
     RollbackEnded,
     /// A resumed restart has created a replica of the service. From then on, it counts the failures of all its
@@ -54,6 +56,8 @@ pub(super) struct PlanPair<'a> {
     /// The state between the plans.
     pub(super) between: &'a State,
     pub(super) second: &'a Plan,
+    /// The time of both plans.
+    pub(super) now: Timestamp,
 }
 
 impl PlanPair<'_> {
