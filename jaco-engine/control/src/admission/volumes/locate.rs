@@ -213,6 +213,14 @@ impl StorageChoice<'_> {
             found.iter().filter(|(_, found)| has_own_data(found)).map(|(node, _)| *node).collect();
         let allowed: Vec<NodeId> = with_data.iter().copied().filter(is_allowed).collect();
 
+        // The others are spares that a deletion has left with it.
+        let has_last_data = |node: &&NodeId| {
+            self.inventory(**node).is_some_and(|found| found.left_data.contains_key(wanted.name))
+        };
+        if let Some(node) = with_data.iter().find(has_last_data) {
+            return Ok(Some(*node));
+        }
+
         match (with_data.as_slice(), allowed.as_slice()) {
             ([only], _) | (_, [only]) => Ok(Some(*only)),
             ([], _) => {
@@ -332,9 +340,13 @@ impl StorageChoice<'_> {
                 && !is_selected
                 && !is_host_path(name)
             {
+                let removal = if record.volume.external {
+                    format!("`docker volume rm {name}` on {there}")
+                } else {
+                    format!("`jaco volume remove {id} --node {there}`")
+                };
                 let hint = format!(
-                    "`jaco volume adopt {id} --node {there}` selects it, \
-                     and `jaco volume remove {id} --node {there}` deletes it"
+                    "`jaco volume adopt {id} --node {there}` selects it, and {removal} deletes it"
                 );
                 self.warn(format!("{there} has another volume {id}, which no service uses"), hint);
             }

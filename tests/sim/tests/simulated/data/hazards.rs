@@ -222,3 +222,48 @@ async fn a_rollback_names_the_services_that_it_stops() {
     let messages = Vec::from_iter(warnings.iter().map(|warning| warning.message.as_str()));
     assert_eq!(messages, ["the rollback stops db, because revision 2 has no replicas of it"]);
 }
+
+/// Returns PostgreSQL with its volume at a path, or without one.
+fn with_tables_at(target: Option<&str>, directory: Option<&str>) -> Value {
+    let mut compose = database(&["data"]);
+    compose["services"]["db"]["volumes"] =
+        Value::from_iter(target.map(|path| format!("data:{path}")));
+    if let Some(directory) = directory {
+        compose["services"]["db"]["environment"] = json!({"PGDATA": directory});
+    }
+    compose
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_database_does_not_look_elsewhere_for_its_files_unasked() {
+    const USUAL: &str = "/var/lib/postgresql/data";
+    let shop = Shop::with(&with_tables_at(Some("/data"), Some("/data")), &json!({})).await;
+    shop.write("shop/data", "rows");
+    shop.apply(&with_tables_at(Some(USUAL), None), &json!({})).await;
+    shop.apply(&with_tables_at(Some(USUAL), Some("/var/lib/postgresql/data/")), &json!({})).await;
+
+    for (target, directory) in [
+        ("/var/lib/postgresql", None),
+        ("/data", None),
+        (USUAL, Some("/var/lib/postgresql/data/pgdata")),
+        (USUAL, Some("/srv/tables")),
+    ] {
+        let compose = with_tables_at(Some(target), directory);
+        let refused = shop.try_apply("shop", &compose, &json!({}), &[]).await;
+        assert_asks(refused, Hazard::VolumeDetached, "at another place in shop/data");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_database_does_not_return_without_its_mount_unasked() {
+    let shop = Shop::with(&with_tables_at(Some("/data"), None), &json!({})).await;
+    shop.write("shop/data", "rows");
+    shop.delete(false).await;
+
+    for target in [None, Some("/var/lib/postgresql")] {
+        let refused = shop.try_apply("shop", &with_tables_at(target, None), &json!({}), &[]).await;
+        assert_asks(refused, Hazard::VolumeDetached, "no longer has shop/data at /data");
+    }
+    shop.apply(&with_tables_at(Some("/data"), None), &json!({})).await;
+    assert_eq!(shop.read("shop/data"), "rows");
+}

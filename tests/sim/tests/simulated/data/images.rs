@@ -345,6 +345,17 @@ async fn an_external_volume_that_was_left_keeps_its_rejected_builds() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_external_volume_that_was_left_is_told_from_its_spare() {
+    let (shop, compose) = Shop::with_external_rows("acme/postgres:15").await;
+    shop.finish(shop.volume(DATA).start_move(&MoveOptions::new()).await).await;
+    shop.write(DATA, "newer rows");
+    shop.delete(true).await;
+
+    shop.apply(&compose, &json!({})).await;
+    assert_eq!(shop.read(DATA), "newer rows");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_external_volume_that_was_left_gets_a_safety_point() {
     let (shop, compose) = Shop::with_external_rows("acme/postgres:15").await;
     shop.delete(true).await;

@@ -205,7 +205,7 @@ impl<'a> Comparison<'a> {
         self.list_own_data(access).find_map(|history| {
             let earlier = &history.volume.id;
             let hint = match self.find_holder(history) {
-                Some(record) => suggest_mount(record),
+                Some(record) => self.suggest_mount(access, record),
                 None if self.state.volume(&history.volume.name).is_some() => return None,
                 None => self.suggest_recovery(earlier)?,
             };
@@ -232,7 +232,7 @@ impl<'a> Comparison<'a> {
             "{} would return to {id}, although it has since written to {later}",
             access.service
         );
-        Some(Finding::new(true, Hazard::VolumeDetached, message, suggest_mount(newer)))
+        Some(Finding::new(true, Hazard::VolumeDetached, message, self.suggest_mount(access, newer)))
     }
 
     /// Finds the data of a service that seems to come from another deployment.
@@ -258,7 +258,7 @@ impl<'a> Comparison<'a> {
                 "{id} starts empty, although {owner}/{} has left its data in {}",
                 writer.service, history.volume.id
             );
-            let hint = format!("if it is the same service, {}", suggest_mount(record));
+            let hint = format!("if it is the same service, {}", self.suggest_mount(access, record));
             is_meant.then(|| Finding::new(false, Hazard::VolumeDetached, message, hint))
         })
     }
@@ -289,13 +289,16 @@ impl<'a> Comparison<'a> {
         }
         self.state.volume_users(record).next().is_none().then_some(Departure::Earlier)
     }
-}
 
-/// Says how a manifest mounts an existing volume.
-fn suggest_mount(record: &VolumeRecord) -> String {
-    let name = &record.volume.name;
-    if is_host_path(name) || name.starts_with("jaco.") {
-        return "mount it as before, or fill the new volume with `jaco volume clone`".to_owned();
+    /// Says how an access gets an existing volume.
+    fn suggest_mount(&self, access: &DataAccess<'_>, record: &VolumeRecord) -> String {
+        let name = &record.volume.name;
+        let (schedule, _) = &self.next.services[access.service];
+        let is_path = schedule.relative_paths().any(|(volume, _)| *volume == access.name_storage());
+        if is_path || is_host_path(name) || name.starts_with("jaco.") {
+            return "mount it as before, or fill the new volume with `jaco volume clone`"
+                .to_owned();
+        }
+        format!("give the volume `name: {name}` to keep that data")
     }
-    format!("give the volume `name: {name}` to keep that data")
 }

@@ -9,6 +9,7 @@ mod project;
 mod protection;
 mod sharing;
 mod successors;
+mod tables;
 
 use jaco_manifest::Diagnostic;
 use jaco_model::model::{

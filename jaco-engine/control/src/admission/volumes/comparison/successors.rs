@@ -1,11 +1,14 @@
 //! Finds data that loses its writer.
 
-use jaco_model::model::{DeploymentDefinition, Hazard, StorageName};
-use jaco_state::state::VolumeRecord;
+use std::collections::BTreeMap;
+
+use jaco_model::model::{DeploymentDefinition, Hazard, StorageName, VolumeKind, VolumeRef};
+use jaco_state::state::{DataHistory, DataWriter, VolumeRecord};
 
 use super::{Comparison, Finding, RevisionCause};
 use crate::admission::volumes::{
-    access::DataAccess, locate::describe_volume, named::original_name,
+    access::DataAccess, databases::is_database_writer, locate::describe_volume,
+    named::original_name,
 };
 
 /// Returns the name that the volume of an access has had before it was created with other options.
@@ -19,7 +22,7 @@ fn find_original<'a>(
 
 impl Comparison<'_> {
     pub(super) fn find_detached_data(&self) -> Vec<Finding> {
-        let Some(active) = self.active else { return Vec::new() };
+        let Some(active) = self.active else { return self.check_kept_data() };
         let written = self.before.iter().filter(|old| old.writes() && !old.is_absolute());
         let mut findings =
             Vec::from_iter(written.filter_map(|old| self.check_successor(active, old)));
@@ -60,15 +63,19 @@ impl Comparison<'_> {
                 && original.is_some()
                 && original == find_original(self.next, new)
         });
-        // A database does not find its files at another path. An operator would notice that.
-        let is_kept = |new: &DataAccess<'_>| {
+        if is_recreated && self.cause == RevisionCause::Apply {
+            return None;
+        }
+        // A service may not find its files at another path. An operator would notice that.
+        let is_kept = |new: &&DataAccess<'_>| {
             new.service == service
                 && new.overlaps(old)
                 && new.path == old.path
                 && (!self.is_unattended() || new.mount.target == *target)
         };
-        if (is_recreated && self.cause == RevisionCause::Apply) || self.after.iter().any(is_kept) {
-            return None;
+        let kept = Vec::from_iter(self.after.iter().filter(is_kept));
+        if !kept.is_empty() {
+            return self.check_tables(active, old, &kept);
         }
 
         let instead = match successor.map(|new| (self.describe(&new.name_storage()), new.volume()))
@@ -101,6 +108,42 @@ impl Comparison<'_> {
             is_harmful,
             format!("{service} {verb} {id} at {target}{instead}"),
         )
+    }
+
+    /// Finds the data of a deleted deployment whose writer returns without a mount at its path.
+    fn check_kept_data(&self) -> Vec<Finding> {
+        let mut histories = Vec::from_iter(self.state.list_histories_of(self.deployment));
+        histories.sort_by_key(|history| history.position);
+
+        // An anonymous volume may have taken the place of a mount that was removed earlier.
+        let mut last_at_path = BTreeMap::new();
+        for history in histories {
+            for writer in history.list_last_writers() {
+                last_at_path.insert((&writer.service, &writer.target), (history, writer));
+            }
+        }
+        let last = last_at_path.into_values();
+        last.filter_map(|(history, writer)| self.check_returning_writer(history, writer)).collect()
+    }
+
+    fn check_returning_writer(
+        &self,
+        history: &DataHistory,
+        writer: &DataWriter,
+    ) -> Option<Finding> {
+        let DataWriter { service, target, .. } = writer;
+        let VolumeRef { id, name, .. } = &history.volume;
+        let (_, container) = self.next.services.get(service)?;
+        let record = self.find_valuable(name)?;
+        let is_covered = container.mounts.iter().any(|mount| mount.target == *target);
+        let is_anonymous = self.state.volume_kind(record) == VolumeKind::Anonymous;
+        if is_covered || is_anonymous || target.is_empty() || self.is_preview() {
+            return None;
+        }
+
+        let message = format!("{service} no longer has {id} at {target}");
+        let hint = format!("mount it there again, or delete it with `jaco volume remove {id}`");
+        Some(Finding::new(is_database_writer(writer), Hazard::VolumeDetached, message, hint))
     }
 
     fn report_detached(
