@@ -119,7 +119,7 @@ impl Invariants {
                 Box::new(singleton::Singleton::default()),
                 Box::new(snapshots::Snapshots::default()),
                 Box::new(foreign_containers::ForeignContainers),
-                Box::new(voters::Voters),
+                Box::new(voters::Voters::default()),
                 Box::new(writers::Writers::default()),
                 Box::new(tokens::Tokens::default()),
             ],

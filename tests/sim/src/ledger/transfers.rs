@@ -71,10 +71,14 @@ impl Ledger {
     }
 
     /// Notes what the open transfers have installed and replaced.
-    pub(super) fn follow_transfers(&mut self, site: &Site) {
+    pub(crate) fn follow_transfers(&mut self, site: &Site) {
         let state = site.state();
         for mut open in std::mem::take(&mut self.transfers) {
-            let Some(transfer) = state.transfer(&open.id) else { continue };
+            // The nodes that know it may all be down.
+            let Some(transfer) = state.transfer(&open.id) else {
+                self.transfers.push(open);
+                continue;
+            };
 
             if transfer.has_succeeded() {
                 // The destroyed data would have stayed only for a week.

@@ -134,6 +134,11 @@ impl Ledger {
 
     /// Lets services find any data after their node has been removed by force.
     fn accept_removals(&mut self, state: &State) {
+        // While all daemons are down, the state has no nodes.
+        if state.cluster().is_none() {
+            return;
+        }
+
         let is_given_up = |node: &Node| node.availability == Availability::Leaving && node.forced;
         // A volume may have moved since its last write.
         for record in state.volume_records().filter(|record| !record.spare) {

@@ -4,17 +4,18 @@ use std::time::Duration;
 
 use jaco_engine::testing::{cluster::host_name, network::NetworkConditions};
 use jaco_ingress::DnsProvider as _;
-use jaco_model::model::{Availability, Health};
+use jaco_model::model::{Availability, Health, ReplicaId};
 use jaco_runtime::{
     RuntimeError,
     container::{DiskSpace, label},
 };
 
-use super::{World, fault_steps::FaultStep as Step};
+use super::{Upheaval, World, fault_steps::FaultStep as Step};
 use crate::{
     fault::{Fault, FaultKind as Kind, UNTIL_REPAIRED},
     feature::Feature,
     invariants::Checked,
+    scenario::Deployment,
     site::{DNS_NAME, FLOATING_ADDRESS, Link, is_foreign},
 };
 
@@ -338,7 +339,16 @@ impl World {
             }
         };
         let replica = container.labels.get(label::REPLICA);
-        self.round.struck.extend(replica.and_then(|id| id.parse().ok()));
+        if let Some(id) = replica.and_then(|id| id.parse::<ReplicaId>().ok()) {
+            let state = self.site.state();
+            let rollout = state.deployment(&id.deployment).and_then(|row| row.rollout.as_ref());
+            // A scenario judges its own rollouts.
+            let is_judged = Deployment::exists(id.deployment.as_str());
+            if !is_judged && rollout.is_some_and(|rollout| rollout.ended_at.is_none()) {
+                self.round.upheavals.insert(Upheaval::DisturbedRollout);
+            }
+            self.round.struck.push(id);
+        }
         if matches!(kind, Kind::Exit(_, 0)) {
             self.exited.push(container.name.clone());
         }

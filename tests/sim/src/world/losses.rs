@@ -101,12 +101,14 @@ impl World {
     }
 
     pub(super) async fn leap(&mut self, time: Duration) {
+        // What has just been replaced may expire with the leap.
+        self.ledger.follow_transfers(&self.site);
         self.site.skip(time);
         self.round.upheavals.insert(Upheaval::Leap);
         let state = self.site.state();
         let mut rollouts = state.deployments().flat_map(|row| &row.rollout);
         if rollouts.any(|rollout| rollout.ended_at.is_none()) {
-            self.round.upheavals.insert(Upheaval::LeapInRollout);
+            self.round.upheavals.insert(Upheaval::DisturbedRollout);
         }
 
         // An idle node looks at its clock when the state changes.

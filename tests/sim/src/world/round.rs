@@ -13,8 +13,8 @@ pub enum Upheaval {
     Restore,
     /// All clocks were set forward by hours or weeks.
     Leap,
-    /// That happened during a rollout, which may have missed its deadline and been undone.
-    LeapInRollout,
+    /// A rollout may have been undone, because the clocks leapt or a fault struck its container.
+    DisturbedRollout,
     /// A node has left, data was destroyed, or an old backup of the cluster was restored.
     Loss,
 }

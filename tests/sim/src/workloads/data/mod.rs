@@ -54,6 +54,8 @@ pub struct DataWorkload {
     has_begun_upgraded: bool,
     /// The number of commits so far.
     commits: u32,
+    /// The number of times that it has accepted a start on other data than the last.
+    detachments: u32,
     /// The deployment, the revision and the digest of the last update.
     last_update: Option<(DeploymentName, u64, String)>,
 }
@@ -82,6 +84,7 @@ impl DataWorkload {
             uses_share: false,
             has_begun_upgraded: world.is_upgraded(),
             commits: 0,
+            detachments: 0,
             last_update: None,
         };
         let mut operator = Operator { world, own: &mut own };

@@ -18,7 +18,7 @@ pub(super) struct Protection {
     pub(super) keep: Option<u32>,
     has_copy: bool,
     pub(super) fails_over: bool,
-    is_disposable: bool,
+    pub(super) is_disposable: bool,
 }
 
 impl Protection {

@@ -98,11 +98,15 @@ impl Operator<'_> {
         let was_deleted = self.world.site.state().deployment(&name).is_none();
         let ruins = self.world.ledger.images.ruined.len();
         let faults = self.world.fault_count;
+        let detachments = self.own.detachments;
 
         // A commit may be deployed later than the operator sees it.
         for (key, protection) in project.list_volumes() {
-            let keep = protection.keep.unwrap_or(DEFAULT_KEEP);
-            self.world.ledger.backups.set_rule(&format!("{name}/{key}"), keep);
+            // A rollback gives a cache its earlier rule back.
+            if !protection.is_disposable {
+                let keep = protection.keep.unwrap_or(DEFAULT_KEEP);
+                self.world.ledger.backups.set_rule(&format!("{name}/{key}"), keep);
+            }
             if protection.fails_over {
                 self.world.ledger.allow_failovers(project.name);
             }
@@ -116,7 +120,7 @@ impl Operator<'_> {
 
         if is_upgraded && self.world.fault_count == faults {
             self.check_protection(&name)?;
-            if was_deleted && project.saves_tables() {
+            if was_deleted && project.saves_tables() && self.own.detachments == detachments {
                 self.check_saved(ruins)?;
             }
         }
@@ -186,6 +190,7 @@ impl Operator<'_> {
     pub(super) fn accept_hazards(&mut self, deployment: &str, hazards: &[Hazard]) {
         if hazards.contains(&Hazard::VolumeDetached) {
             self.world.ledger.writes.open(select_volumes(deployment));
+            self.own.detachments += 1;
         }
     }
 

@@ -8,7 +8,7 @@ use jaco_client::{
     RestoreOptions, StartedTransfer, StatusQuery, VolumeBackupOptions,
 };
 use jaco_model::model::{
-    CopyRole, Hazard, TransferPhase, VolumeDetails, VolumeState, VolumeTransfer,
+    CopyRole, DeploymentName, Hazard, TransferPhase, VolumeDetails, VolumeState, VolumeTransfer,
 };
 use jaco_state::state::Transfer;
 use rand::RngExt as _;
@@ -65,12 +65,26 @@ impl Operator<'_> {
     /// Tells the ledger of a transfer, unless it knows it.
     pub(super) fn open_transfer(
         &mut self,
-        VolumeTransfer { id, kind, from, to, .. }: &VolumeTransfer,
-        installs: BTreeMap<String, Option<Write>>,
+        transfer: &VolumeTransfer,
+        mut installs: BTreeMap<String, Option<Write>>,
     ) {
+        let VolumeTransfer { id, kind, from, to, volumes, .. } = transfer;
         self.note(format_args!("  {kind} {id} from {from} to {to}"));
+        let mut filled = transfer.filled_volumes().iter().chain(volumes);
+        if filled.next().is_some_and(|volume| self.runs_under_other_name(&volume.deployment)) {
+            installs.clear();
+        }
+
         let is_source_up = self.world.site.is_up(self.world.site.find_host(from));
         self.world.ledger.open_transfer(id, installs, is_source_up);
+    }
+
+    /// Returns whether a restored cluster still runs a project under its name from before a rename.
+    fn runs_under_other_name(&self, name: &DeploymentName) -> bool {
+        let state = self.world.site.state();
+        let application = to_application(name.as_str());
+        let mut running = state.deployments().map(|row| to_application(row.name.as_str()));
+        state.deployment(name).is_none() && running.any(|other| other == application)
     }
 
     /// Waits for a transfer, and returns it if it has failed.

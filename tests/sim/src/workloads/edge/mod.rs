@@ -107,8 +107,11 @@ impl Workload for EdgeWorkload {
         let node = world.site.state().node_named(&host_name(fault.host)).cloned();
         let is_refused = fault.kind == FaultKind::Drain
             && node.is_some_and(|node| node.availability == Availability::Active);
+        // The watchdog is quick on a host with a database that fails over.
+        let has_thawed = fault.kind == FaultKind::FrozenDaemon && !world.is_frozen(fault.host);
         let is_stale = fault.time >= REMOVAL_TIME
             && !is_refused
+            && !has_thawed
             && must_change_records(fault.kind)
             && fault.host == self.holder
             && records.contains(&public_address(fault.host));
@@ -142,7 +145,9 @@ impl Workload for EdgeWorkload {
         require(rivals.is_none(), "one host has the address", || format!("{rivals:?} have it"))?;
 
         let Some(fault) = world.round.incident else { return Ok(()) };
-        let limit = limit_outage(fault.kind, fault.host == self.holder);
+        let has_no_server =
+            fault.kind == FaultKind::PowerLossOfOthers && world.site.is_witness(fault.host);
+        let limit = limit_outage(fault.kind, fault.host == self.holder).filter(|_| !has_no_server);
         require(limit.is_none_or(|limit| outage <= limit), "clients are served in time", || {
             format!("they waited for {outage:.2?}")
         })?;

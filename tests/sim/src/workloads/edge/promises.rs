@@ -13,8 +13,9 @@ pub(super) fn limit_outage(kind: FaultKind, hits_holder: bool) -> Option<Duratio
         )
         | (PowerLossOfOthers, true)
         | (PowerLoss, false) => 0,
-        // A host that is about to give way may have made the last announcement.
-        (Isolation, _) | (Unplugged, false) => 1,
+        // A host that is about to give way may have made the last announcement. The holder makes
+        // its next one after a second and a probe.
+        (Isolation, _) | (Unplugged, false) => 2,
         (PowerLoss | Unplugged | KilledDaemon | FrozenDaemon | RemovedNodeReturns, true) => 6,
         // The quorum is lost with the holder.
         (PowerLossOfOthers, false) => 12,

@@ -265,7 +265,7 @@ impl Workload for FailoverWorkload {
     }
 
     fn outlives(&self, upheaval: Upheaval) -> bool {
-        matches!(upheaval, Upheaval::Leap | Upheaval::LeapInRollout)
+        matches!(upheaval, Upheaval::Leap | Upheaval::DisturbedRollout)
     }
 
     async fn check(&mut self, world: &mut World) -> Checked {

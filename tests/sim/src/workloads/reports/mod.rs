@@ -272,7 +272,7 @@ impl ReportsRun<'_> {
 
             // A failover stays a problem for as long as the lost host may return with its writes.
             let is_done = self.own.failing.is_empty() && self.list_announced().is_empty();
-            if is_done && self.is_at_rest() {
+            if is_done && self.is_at_rest() && self.has_recorded_recovery() {
                 if !self.own.tried.is_empty() {
                     let now = self.world.site.now();
                     self.world.ledger.writes.release_replaced(select_volumes(DEPLOYMENT), now);
@@ -289,6 +289,14 @@ impl ReportsRun<'_> {
         }
         let what = format!("{:?} is left after {:?}", self.own.failing, self.own.tried);
         Err(Violation { invariant: "the remedies end in a healthy cluster", what })
+    }
+
+    /// Until the leader has recorded the end of a problem, new work would hide that end.
+    fn has_recorded_recovery(&self) -> bool {
+        let state = self.world.site.state();
+        let problems = state.monitoring().open.values().map(|open| &open.problem);
+        let mut own = problems.filter(|problem| concerns_shop(problem));
+        own.all(|problem| problem.recovered_at.is_some() || problem.ended_at.is_some())
     }
 
     fn check_messages(&self, incident: Incident, futile: Option<Work>) -> Checked {

@@ -56,9 +56,10 @@ const WORK: [Work; 9] = [
     Work::Stop,
 ];
 
+/// Its image is its own, or a commit would take the data that another workload has left for its own.
 fn render_mail(volume: &str) -> String {
     format!(
-        "services:\n  web: {{build: app}}\n  db: {{image: 'postgres:15', volumes: ['{volume}:/data']}}\n\
+        "services:\n  web: {{build: app}}\n  db: {{image: 'mysql:8', volumes: ['{volume}:/data']}}\n\
          volumes: {{{volume}: {{}}}}\n"
     )
 }
@@ -227,7 +228,7 @@ impl Workload for RepoWorkload {
     }
 
     fn outlives(&self, upheaval: Upheaval) -> bool {
-        !matches!(upheaval, Upheaval::Loss | Upheaval::LeapInRollout)
+        !matches!(upheaval, Upheaval::Loss | Upheaval::DisturbedRollout)
     }
 
     async fn check(&mut self, world: &mut World) -> Checked {

@@ -74,6 +74,10 @@ impl ServiceWorkload {
         loop {
             world.pass(CHECK_INTERVAL).await?;
             let now = world.now();
+            // Among other workloads, a hold may last longer than this wait.
+            if now - healed > CONVERGENCE_TIMEOUT / 2 {
+                world.site.upgrade.hurry();
+            }
             if now >= next {
                 next = now + REPAIR_INTERVAL;
                 let is_tidy = world.repair_nodes();
