@@ -43,5 +43,8 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/toolchain
+      - uses: actions/setup-node@v6
+        with:
+          node-version-file: .config/javascript/package.json
       - run: cargo xtask lint
       - run: cargo xtask test

@@ -39,7 +39,7 @@ impl Entrance {
 
     /// Returns the page for a browser without a session.
     pub(crate) fn show(&self, error: Option<&Error>) -> Response<String> {
-        responses::page(StatusCode::UNAUTHORIZED, &layout::render_entrance(self.is_login(), error))
+        responses::page(StatusCode::UNAUTHORIZED, layout::render_entrance(self.is_login(), error))
     }
 
     /// Checks the credentials of a request. Returns `None` if it has none that could be valid.

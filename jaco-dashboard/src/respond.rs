@@ -166,7 +166,7 @@ impl Dashboard {
             // An update would replace the failure with the form.
             failure = failure.with_refresh(Refresh::Never);
         }
-        responses::page(status, &layout::render_page(&visit, failure))
+        responses::page(status, layout::render_page(&visit, failure))
     }
 
     /// Shows a page, or carries out a form.
@@ -224,9 +224,9 @@ async fn show_page(
     let version = request.headers().get(VERSION_HEADER);
     Ok(match version.and_then(|value| value.to_str().ok()?.parse().ok()) {
         Some(base) => responses::json(
-            &visit.session.sent.lock().await.encode(base, &remove_controls(&page.0)),
+            &visit.session.sent.lock().await.encode(base, &remove_controls(&page.into_string())),
         ),
-        None if visit.page == "terminal" => responses::terminal_page(&page),
-        None => responses::page(StatusCode::OK, &page),
+        None if visit.page == "terminal" => responses::terminal_page(page),
+        None => responses::page(StatusCode::OK, page),
     })
 }

@@ -2,7 +2,7 @@
 
 use http::{HeaderName, HeaderValue, Response, StatusCode};
 use jaco_client::{Error, ErrorCode};
-use maud::Markup;
+use maud::Html;
 
 use crate::html::remove_controls;
 
@@ -35,14 +35,18 @@ fn build(status: StatusCode, headers: &[(&'static str, &str)], body: String) -> 
     response
 }
 
-pub(crate) fn page(status: StatusCode, markup: &Markup) -> Response<String> {
-    build(status, &[HTML], remove_controls(&markup.0))
+pub(crate) fn page(status: StatusCode, markup: Html) -> Response<String> {
+    build(status, &[HTML], remove_controls(&markup.into_string()))
 }
 
 /// Returns the page of the terminal, whose library creates style sheets.
-pub(crate) fn terminal_page(markup: &Markup) -> Response<String> {
+pub(crate) fn terminal_page(markup: Html) -> Response<String> {
     let policy = format!("{CONTENT_POLICY} 'unsafe-inline'");
-    build(StatusCode::OK, &[HTML, ("content-security-policy", &policy)], remove_controls(&markup.0))
+    build(
+        StatusCode::OK,
+        &[HTML, ("content-security-policy", &policy)],
+        remove_controls(&markup.into_string()),
+    )
 }
 
 pub(crate) fn json(value: &serde_json::Value) -> Response<String> {

@@ -145,7 +145,7 @@ impl Visit {
     /// Formats a time in the browser's time zone, with a pattern of `strftime`.
     pub(crate) fn format_time(&self, at: Timestamp, pattern: &str) -> String {
         let instant = jiff::Timestamp::from_millisecond(at.0.cast_signed()).unwrap_or_default();
-        instant.to_zoned(self.zone.clone()).strftime(pattern).to_string()
+        instant.to_zoned_datetime(self.zone.clone()).strftime(pattern).to_string()
     }
 
     /// Returns whether the user has a role for a deployment, or for the cluster itself.

@@ -204,7 +204,7 @@ fn write_bytes<S: serde::Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Er
 
 /// Appends the encoded form of a record.
 pub(crate) fn append(buffer: &mut Vec<u8>, value: &impl Serialize) {
-    postcard::to_io(value, buffer).expect("records contain only plain data");
+    postcard::to_extend(value, buffer).expect("records contain only plain data");
 }
 
 /// Returns a message with one record.

@@ -47,7 +47,6 @@ use crate::{
 };
 
 /// Runs the whole program with the arguments and environment of the process. Returns its exit code.
-#[must_use]
 pub fn main() -> ExitCode {
     let env = Environment::from_process();
     let completer = clap_complete::CompleteEnv::with_factory(Cli::command);

@@ -14,7 +14,7 @@ use jaco_client::{
     Error, ErrorCode, MoveOptions, RestoreOptions,
     model::{NodeName, OperatorAction, Timestamp},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(crate) use self::{kinds::Action, perform::perform};
 use crate::{
@@ -27,7 +27,7 @@ use crate::{
 
 impl Action {
     /// Shows a link to the page that performs a remedy, if the dashboard has one.
-    pub(crate) fn button_for(visit: &Visit, remedy: &OperatorAction) -> Markup {
+    pub(crate) fn button_for(visit: &Visit, remedy: &OperatorAction) -> Html {
         use OperatorAction as Remedy;
 
         let (action, name) = match remedy {
@@ -76,12 +76,12 @@ impl Action {
     }
 
     /// Shows a link to the action's page, if the user's token allows the action.
-    pub(crate) fn button(self, visit: &Visit, name: &str) -> Markup {
+    pub(crate) fn button(self, visit: &Visit, name: &str) -> Html {
         self.button_with(visit, &[("name", name)])
     }
 
     /// Works like [`Action::button`]. The first field is the name.
-    pub(crate) fn button_with(self, visit: &Visit, fields: &[(&str, &str)]) -> Markup {
+    pub(crate) fn button_with(self, visit: &Visit, fields: &[(&str, &str)]) -> Html {
         let name = fields.first().map_or("", |(_, name)| name);
 
         // A page has many buttons with the same label, which a screen reader must tell apart.

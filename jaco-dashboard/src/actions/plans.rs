@@ -6,7 +6,7 @@ use jaco_client::{
         DeploymentName, Mode, OperatorAction, ServiceDefinition, ServiceName, UpdateOrder, units,
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     Action, drains, modes, read_move_options, read_restore_options,
@@ -22,7 +22,7 @@ use crate::{
 #[derive(Default)]
 pub(super) struct ActionPlan {
     pub(super) steps: Vec<String>,
-    pub(super) details: Markup,
+    pub(super) details: Html,
     /// The fields that tie the action to what was shown.
     pub(super) fixed: Vec<(&'static str, String)>,
     /// The action for a dry run. Transfers are described by dry runs of their own.

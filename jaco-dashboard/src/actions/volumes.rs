@@ -4,7 +4,7 @@ use jaco_client::{
     DeploymentRestoreOptions, Error, ErrorCode,
     model::{DeploymentName, NodeName, OperatorAction, VolumeRef, VolumeTransfer, units},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{deployment_part, plans::ActionPlan, read_target_node};
 use crate::{html::current_if, visit::Visit};
@@ -49,7 +49,7 @@ pub(super) async fn plan_transfer(
     }
 }
 
-async fn render_node_choice(visit: &Visit, chosen: Option<&NodeName>) -> Result<Markup, Error> {
+async fn render_node_choice(visit: &Visit, chosen: Option<&NodeName>) -> Result<Html, Error> {
     let nodes = visit.client.nodes().await?;
 
     Ok(html! {

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use anstyle_parse::{DefaultCharAccumulator, Params, Parser, Perform};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// The classes of the eight basic colours. Black and white would vanish in one of the themes.
 const COLOURS: [&str; 8] = ["", "bad", "good", "warn", "busy", "pink", "teal", ""];
@@ -36,7 +36,7 @@ impl StyledLine {
     }
 
     /// Shows the line up to `max_bytes`, and highlights a part of its text.
-    pub(crate) fn render(&self, max_bytes: usize, highlight: &Range<usize>) -> Markup {
+    pub(crate) fn render(&self, max_bytes: usize, highlight: &Range<usize>) -> Html {
         let end = self.text.floor_char_boundary(max_bytes);
         let mut bounds = vec![0, highlight.start, highlight.end, end];
         bounds.extend(self.styles.iter().map(|(start, _)| start));
@@ -121,13 +121,16 @@ mod tests {
     fn colours_become_classes_and_other_sequences_vanish() {
         for code in ["31", "91", "38;5;196", "38;2;250;20;20", "31;48;5;32"] {
             let line = StyledLine::parse(&format!("\x1b]0;title\x07\x1b[{code}m<ä>\x1b[m\x1b[2J!"));
-            assert_eq!(line.render(99, &(0..0)).0, r#"<span class="ink bad">&lt;ä&gt;</span>!"#);
+            assert_eq!(
+                line.render(99, &(0..0)).into_string(),
+                r#"<span class="ink bad">&lt;ä&gt;</span>!"#
+            );
         }
     }
 
     #[test]
     fn a_highlight_crosses_colours_and_a_cut_keeps_characters_whole() {
         let line = StyledLine::parse("ab\x1b[32mcäd");
-        assert_eq!(line.render(4, &(1..5)).0, "a<mark>b</mark><mark>c</mark>…");
+        assert_eq!(line.render(4, &(1..5)).into_string(), "a<mark>b</mark><mark>c</mark>…");
     }
 }

@@ -4,7 +4,7 @@ use jaco_client::model::{
     AuditType, CertificatePhase, Change, DeploymentState, NodeStatus, ReplicaState, RunState,
     TransferPhase, VolumeState,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::visit::Visit;
 
@@ -31,7 +31,7 @@ impl Tone {
     }
 
     /// Shows a label in this colour.
-    pub(crate) fn badge(self, label: &str) -> Markup {
+    pub(crate) fn badge(self, label: &str) -> Html {
         html! { span.state.(self.class()) { (label) } }
     }
 }
@@ -44,12 +44,12 @@ pub(crate) trait BadgeState {
     fn tone(&self) -> Tone;
 }
 
-pub(crate) fn badge(state: &impl BadgeState) -> Markup {
+pub(crate) fn badge(state: &impl BadgeState) -> Html {
     state.tone().badge(&state.name().replace('_', " "))
 }
 
 /// Shows a state that changes by itself, which a node without a leader cannot know.
-pub(crate) fn current_badge(visit: &Visit, state: &impl BadgeState) -> Markup {
+pub(crate) fn current_badge(visit: &Visit, state: &impl BadgeState) -> Html {
     if visit.is_outdated() { Tone::Idle.badge("unknown") } else { badge(state) }
 }
 

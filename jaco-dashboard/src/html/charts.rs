@@ -6,7 +6,7 @@ use jaco_client::{
     RevisionSummary,
     model::{Timestamp, UsageHistory, UsagePoint, UsageSeries, units},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::visit::{Visit, link_to};
 
@@ -130,7 +130,7 @@ impl Curve {
     }
 
     /// Shows the last value as text.
-    pub(crate) fn figure(&self) -> Markup {
+    pub(crate) fn figure(&self) -> Html {
         html! {
             @if let Some(value) = self.last() { (self.format(value)) } @else { "–" }
         }
@@ -184,7 +184,7 @@ impl Curve {
     }
 
     /// Draws a graph with its axes. The script reads the values for its cursor from the attributes.
-    pub(crate) fn chart(&self, frame: &ChartFrame<'_>) -> Markup {
+    pub(crate) fn chart(&self, frame: &ChartFrame<'_>) -> Html {
         let UsageHistory { start, step, .. } = *frame.history;
         let values = self.values.iter().map(|value| value.map(|number| self.format(number)));
         let values = Vec::from_iter(values.map(Option::unwrap_or_default)).join("|");
@@ -202,7 +202,7 @@ impl Curve {
         }
     }
 
-    fn draw_plot(&self, frame: &ChartFrame<'_>, values: &str) -> Markup {
+    fn draw_plot(&self, frame: &ChartFrame<'_>, values: &str) -> Html {
         let UsageHistory { start, step, .. } = *frame.history;
         let length = step.to_std() * self.values.len() as u32;
         let pattern = match length.as_secs() {
@@ -258,11 +258,11 @@ impl<'a> ChartFrame<'a> {
     }
 
     /// Draws a graph for each measure of a series.
-    pub(crate) fn draw(&self, measures: &[Measure], series: Option<&UsageSeries>) -> Markup {
+    pub(crate) fn draw(&self, measures: &[Measure], series: Option<&UsageSeries>) -> Html {
         html! { div.charts { @for measure in measures { (measure.of(series).chart(self)) } } }
     }
 
-    fn draw_incident(&self, length: Duration) -> Markup {
+    fn draw_incident(&self, length: Duration) -> Html {
         let Some(times) = self.incident else { return html! {} };
         let [left, right] = times.map(|at| locate_time(at, self.history.start, length));
         let width = format!("{:.1}%", (right - left).max(0.0));
@@ -276,7 +276,7 @@ fn locate_time(at: Timestamp, start: Timestamp, length: Duration) -> f32 {
 }
 
 /// Marks the revisions that were created within a graph's period.
-fn draw_revisions(revisions: &[RevisionSummary], start: Timestamp, length: Duration) -> Markup {
+fn draw_revisions(revisions: &[RevisionSummary], start: Timestamp, length: Duration) -> Html {
     // Going from right to left gives the label to the newest of several close revisions.
     let mut shown: Vec<_> = revisions.iter().filter(|revision| revision.at > start).collect();
     shown.sort_by_key(|revision| Reverse(revision.number));
@@ -310,7 +310,7 @@ pub(crate) fn sum_services(history: &UsageHistory) -> UsageSeries {
     sum
 }
 
-pub(crate) fn note_missing_nodes(history: &UsageHistory) -> Markup {
+pub(crate) fn note_missing_nodes(history: &UsageHistory) -> Html {
     if history.missing_nodes.is_empty() {
         return html! {};
     }

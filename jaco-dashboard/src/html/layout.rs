@@ -5,7 +5,7 @@ use jaco_client::{
     ApiError, Error,
     model::{ProblemSubject, ReplicaId, Role},
 };
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 use super::{Tone, note, problems::count_trouble, prose, time};
 use crate::{actions::Action, visit::Visit};
@@ -50,23 +50,23 @@ impl Refresh {
 pub(crate) struct Page {
     title: String,
     /// The controls beside the title.
-    tools: Markup,
-    body: Markup,
+    tools: Html,
+    body: Html,
     refresh: Refresh,
 }
 
 impl Page {
     /// Creates a page that updates itself.
-    pub(crate) fn new(title: impl ToString, body: Markup) -> Self {
+    pub(crate) fn new(title: impl ToString, body: Html) -> Self {
         Self { title: title.to_string(), tools: html! {}, body, refresh: Refresh::Normal }
     }
 
     /// Creates a page that does not change.
-    pub(crate) fn fixed(title: impl ToString, body: Markup) -> Self {
+    pub(crate) fn fixed(title: impl ToString, body: Html) -> Self {
         Self::new(title, body).with_refresh(Refresh::Never)
     }
 
-    pub(crate) fn with_tools(self, tools: Markup) -> Self {
+    pub(crate) fn with_tools(self, tools: Html) -> Self {
         Self { tools, ..self }
     }
 
@@ -75,7 +75,7 @@ impl Page {
     }
 }
 
-fn render_document(title: &str, icon: &str, body: &Markup) -> Markup {
+fn render_document(title: &str, icon: &str, body: &Html) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -92,7 +92,7 @@ fn render_document(title: &str, icon: &str, body: &Markup) -> Markup {
     }
 }
 
-pub(crate) fn render_page(visit: &Visit, page: Page) -> Markup {
+pub(crate) fn render_page(visit: &Visit, page: Page) -> Html {
     let body = html! {
         (render_header(visit))
         // The script says here when it cannot update the page.
@@ -120,7 +120,7 @@ pub(crate) fn render_page(visit: &Visit, page: Page) -> Markup {
 }
 
 /// Says that the page may be outdated, and why.
-fn render_missing_leader(visit: &Visit) -> Markup {
+fn render_missing_leader(visit: &Visit) -> Html {
     html! {
         // The element is always there, so that the script updates the others in place.
         div.current role="status" {
@@ -135,7 +135,7 @@ fn render_missing_leader(visit: &Visit) -> Markup {
     }
 }
 
-fn render_header(visit: &Visit) -> Markup {
+fn render_header(visit: &Visit) -> Html {
     let (problems, tone) = count_trouble(visit);
 
     html! {
@@ -177,7 +177,7 @@ fn name_role(role: Role) -> &'static str {
     }
 }
 
-pub(crate) fn render_error(error: &Error) -> Markup {
+pub(crate) fn render_error(error: &Error) -> Html {
     // The code of an API error is for scripts, and the hints of the SDK are for programs.
     let (message, hint, details) = match error {
         Error::Api(error) => {
@@ -218,7 +218,7 @@ pub(crate) fn describe_failure(status: StatusCode, error: &Error) -> Page {
     if is_temporary { Page::new(title, body) } else { Page::fixed(title, body) }
 }
 
-pub(crate) fn render_entrance(has_login: bool, error: Option<&Error>) -> Markup {
+pub(crate) fn render_entrance(has_login: bool, error: Option<&Error>) -> Html {
     let body = html! {
         main.entrance {
             h1.brand { img src="/icon.svg" alt=""; "Sign in to JACO" }

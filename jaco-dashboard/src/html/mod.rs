@@ -12,7 +12,7 @@ use std::fmt::Display;
 use jaco_client::model::{
     DeploymentName, Difference, RaftRole, ReplicaId, ReplicaState, ReplicaStatus, is_deceptive,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(crate) use self::{
     badges::{BadgeState, Tone, badge, current_badge},
@@ -36,28 +36,28 @@ pub(crate) fn remove_controls(text: &str) -> String {
     plain.replace(|c| is_deceptive(c) && c != '\n' && c != '\t', "\u{fffd}")
 }
 
-pub(crate) fn plain(value: impl Display) -> Markup {
+pub(crate) fn plain(value: impl Display) -> Html {
     html! { (value) }
 }
 
 /// Shows a secondary line, if there is one.
-pub(crate) fn note(text: Option<impl Display>) -> Markup {
+pub(crate) fn note(text: Option<impl Display>) -> Html {
     html! {
         @if let Some(text) = text { small { (prose(&text.to_string())) } }
     }
 }
 
 /// Shows a message in place of missing content.
-pub(crate) fn empty(text: &str) -> Markup {
+pub(crate) fn empty(text: &str) -> Html {
     html! { p.empty { (prose(text)) } }
 }
 
 /// Shows a table whose rows become cards on a phone, or a message if it has no rows.
 pub(crate) fn table<const N: usize>(
     headers: [&str; N],
-    rows: impl IntoIterator<Item = [Markup; N]>,
+    rows: impl IntoIterator<Item = [Html; N]>,
     otherwise: &str,
-) -> Markup {
+) -> Html {
     let rows = Vec::from_iter(rows);
     if rows.is_empty() {
         return empty(otherwise);
@@ -82,7 +82,7 @@ pub(crate) fn table<const N: usize>(
 }
 
 /// Shows a box that sends `on` if it is ticked.
-pub(crate) fn checkbox(visit: &Visit, label: &str, name: &str) -> Markup {
+pub(crate) fn checkbox(visit: &Visit, label: &str, name: &str) -> Html {
     let is_ticked = !visit.fields.text(name).is_empty();
     html! { label.tick { input type="checkbox" name=(name) checked[is_ticked]; (label) } }
 }
@@ -104,7 +104,7 @@ pub(crate) fn select(
     chosen: &str,
     none: Option<&str>,
     values: impl IntoIterator<Item = impl Display>,
-) -> Markup {
+) -> Html {
     html! {
         label {
             (label)
@@ -122,7 +122,7 @@ pub(crate) fn current_if(is_current: bool) -> Option<&'static str> {
 }
 
 /// Shows the links that choose the period of a page.
-pub(crate) fn periods(visit: &Visit) -> Markup {
+pub(crate) fn periods(visit: &Visit) -> Html {
     let is_chosen =
         |period: &str| visit.period().is_ok_and(|chosen| period.parse().ok() == Some(chosen));
 
@@ -136,11 +136,11 @@ pub(crate) fn periods(visit: &Visit) -> Markup {
     }
 }
 
-pub(crate) fn deployment_link(name: &DeploymentName) -> Markup {
+pub(crate) fn deployment_link(name: &DeploymentName) -> Html {
     html! { a.name href=(link_to("deployment", name.as_str())) { (name) } }
 }
 
-pub(crate) fn explain_link(name: &str) -> Markup {
+pub(crate) fn explain_link(name: &str) -> Html {
     html! { a.name href=(link_to("explain", name)) { (name) } }
 }
 
@@ -158,7 +158,7 @@ pub(crate) fn name_raft_role(role: RaftRole) -> &'static str {
 }
 
 /// Shows a replica as a link to its explanation.
-pub(crate) fn chip(replica: &ReplicaStatus, label: impl Display) -> Markup {
+pub(crate) fn chip(replica: &ReplicaStatus, label: impl Display) -> Html {
     let id = replica.id.to_string();
     let state = replica.state;
 
@@ -172,7 +172,7 @@ pub(crate) fn chip(replica: &ReplicaStatus, label: impl Display) -> Markup {
 }
 
 /// Shows the differences between two revisions.
-pub(crate) fn differences(all: &[Difference]) -> Markup {
+pub(crate) fn differences(all: &[Difference]) -> Html {
     html! {
         @if all.is_empty() { (empty("The two revisions have no visible differences.")) }
         @for difference in all {

@@ -1,7 +1,7 @@
 //! Shows problems, each with its cause, its last output and its remedies.
 
 use jaco_client::model::{ClusterProblem, OperatorAction, Remedy, units};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Tone, humanize, prose, time};
 use crate::{
@@ -13,7 +13,7 @@ const MAX_SHOWN_PROBLEMS: usize = 5;
 const MAX_OUTPUT_LINES: usize = 4;
 const MAX_LINE_CHARS: usize = 200;
 
-pub(crate) fn render_problems(visit: &Visit, all: &[&ClusterProblem]) -> Markup {
+pub(crate) fn render_problems(visit: &Visit, all: &[&ClusterProblem]) -> Html {
     let wants_all = visit.fields.text("problems") == "all";
     let limit = if wants_all { all.len() } else { MAX_SHOWN_PROBLEMS };
 
@@ -54,7 +54,7 @@ pub(crate) fn link_incident(problem: &ClusterProblem) -> String {
 }
 
 /// Shows a problem in a few lines, with the rest folded.
-pub(crate) fn render_problem(visit: &Visit, problem: &ClusterProblem) -> Markup {
+pub(crate) fn render_problem(visit: &Visit, problem: &ClusterProblem) -> Html {
     let (tone, label) = rate_problem(problem);
 
     html! {
@@ -77,12 +77,12 @@ pub(crate) fn render_problem(visit: &Visit, problem: &ClusterProblem) -> Markup 
     }
 }
 
-pub(crate) fn render_cause(problem: &ClusterProblem) -> Markup {
+pub(crate) fn render_cause(problem: &ClusterProblem) -> Html {
     // The cause quotes the output, whose backticks are not ours.
     if problem.last_output.is_empty() { prose(&problem.cause) } else { humanize(&problem.cause) }
 }
 
-pub(crate) fn render_output(problem: &ClusterProblem) -> Markup {
+pub(crate) fn render_output(problem: &ClusterProblem) -> Html {
     let first_line = problem.last_output.len().saturating_sub(MAX_OUTPUT_LINES);
     let output = &problem.last_output[first_line..];
 
@@ -93,7 +93,7 @@ pub(crate) fn render_output(problem: &ClusterProblem) -> Markup {
     }
 }
 
-fn render_course(visit: &Visit, problem: &ClusterProblem) -> Markup {
+fn render_course(visit: &Visit, problem: &ClusterProblem) -> Html {
     html! {
         small {
             "began " (time(visit.now, problem.since))
@@ -107,7 +107,7 @@ fn render_course(visit: &Visit, problem: &ClusterProblem) -> Markup {
     }
 }
 
-pub(crate) fn render_remedies(visit: &Visit, problem: &ClusterProblem) -> Markup {
+pub(crate) fn render_remedies(visit: &Visit, problem: &ClusterProblem) -> Html {
     html! {
         @for remedy in &problem.remedies {
             div.tools.remedy {
@@ -121,12 +121,12 @@ pub(crate) fn render_remedies(visit: &Visit, problem: &ClusterProblem) -> Markup
     }
 }
 
-fn link_to_page(page: &str, label: &str, name: &str) -> Markup {
+fn link_to_page(page: &str, label: &str, name: &str) -> Html {
     html! { a.button href=(link_to(page, name)) { (label) } }
 }
 
 /// Shows a link to the page or the action that does what a remedy's command does, if there is one.
-fn render_button(visit: &Visit, remedy: &Remedy) -> Markup {
+fn render_button(visit: &Visit, remedy: &Remedy) -> Html {
     match &remedy.action {
         // Only the command line accepts hazards.
         _ if !remedy.allow.is_empty() => html! {},

@@ -6,12 +6,12 @@ use jaco_client::{
     ErrorCode,
     model::{Timestamp, units},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::visit::Visit;
 
 /// Shows a message, with the parts between backticks as code. Those stay as they are.
-pub(crate) fn prose(text: &str) -> Markup {
+pub(crate) fn prose(text: &str) -> Html {
     html! {
         @for (index, part) in text.split('`').enumerate() {
             @if index % 2 == 1 { code { (part) } } @else { (humanize(part)) }
@@ -20,11 +20,11 @@ pub(crate) fn prose(text: &str) -> Markup {
 }
 
 /// Shows a text without its error codes, and with its times relative to now.
-pub(crate) fn humanize(text: &str) -> Markup {
+pub(crate) fn humanize(text: &str) -> Html {
     reword(Timestamp::from_system_time(SystemTime::now()), text)
 }
 
-fn reword(now: Timestamp, text: &str) -> Markup {
+fn reword(now: Timestamp, text: &str) -> Html {
     let mut words = text.split_inclusive(' ').filter(|word| !is_error_code(word)).peekable();
     let mut parts = Vec::new();
     while let Some(word) = words.next() {
@@ -57,7 +57,7 @@ fn split_time(word: &str) -> Option<(&str, Timestamp, &str)> {
 }
 
 /// Shows a time relative to now. The script adds the local time as its tooltip.
-pub(crate) fn time(now: Timestamp, at: Timestamp) -> Markup {
+pub(crate) fn time(now: Timestamp, at: Timestamp) -> Html {
     let is_future = at.since(now).as_secs() > 0;
 
     html! {
@@ -68,7 +68,7 @@ pub(crate) fn time(now: Timestamp, at: Timestamp) -> Markup {
 }
 
 /// Shows the local date and time.
-pub(crate) fn clock(visit: &Visit, at: Timestamp) -> Markup {
+pub(crate) fn clock(visit: &Visit, at: Timestamp) -> Html {
     html! { time datetime=(at) { (visit.format_time(at, "%-d %b %H:%M:%S")) } }
 }
 
@@ -85,7 +85,8 @@ mod tests {
             ("try at 2027-01-01T00:00:05Z;", "try <time"),
             ("(2026-12-31T23:00:00Z)", "1h ago</time>)"),
         ] {
-            assert!(reword(now, text).0.contains(expected), "{}", reword(now, text).0);
+            let html = reword(now, text).into_string();
+            assert!(html.contains(expected), "{html}");
         }
     }
 }

@@ -4,7 +4,7 @@ use jaco_client::{
     Error,
     model::{VolumeBackup, units},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     actions::Action,
@@ -40,7 +40,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     Ok(Page::fixed(title, body))
 }
 
-fn list_backup(visit: &Visit, backup: &VolumeBackup) -> Option<[Markup; 5]> {
+fn list_backup(visit: &Visit, backup: &VolumeBackup) -> Option<[Html; 5]> {
     // A restore takes all volumes of the backup, so any of them can name it.
     let id = &backup.volumes.first()?.volume.id;
 

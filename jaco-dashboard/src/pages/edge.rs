@@ -4,14 +4,14 @@ use jaco_client::{
     NodeSummary,
     model::{EdgeStatus, NodeName, units},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     html::{Tone, name_raft_role, note, plain, table},
     visit::{Visit, link_to},
 };
 
-pub(super) fn render_addresses(visit: &Visit, edge: &EdgeStatus) -> Markup {
+pub(super) fn render_addresses(visit: &Visit, edge: &EdgeStatus) -> Html {
     let floating = edge.floating_address.iter().map(|floating| {
         [
             html! { code { (floating.address) } },
@@ -35,7 +35,7 @@ pub(super) fn render_addresses(visit: &Visit, edge: &EdgeStatus) -> Markup {
     }
 }
 
-fn render_state(visit: &Visit, problem: Option<&str>) -> Markup {
+fn render_state(visit: &Visit, problem: Option<&str>) -> Html {
     if visit.is_outdated() {
         return Tone::Idle.badge("unknown");
     }
@@ -45,7 +45,7 @@ fn render_state(visit: &Visit, problem: Option<&str>) -> Markup {
     }
 }
 
-fn link_nodes<'a>(nodes: impl IntoIterator<Item = &'a NodeName>) -> Markup {
+fn link_nodes<'a>(nodes: impl IntoIterator<Item = &'a NodeName>) -> Html {
     html! { @for name in nodes { a href=(link_to("nodes", name.as_str())) { (name) } " " } }
 }
 

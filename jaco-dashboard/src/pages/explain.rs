@@ -4,7 +4,7 @@ use jaco_client::{
     Error,
     model::{Explanation, ExplanationSubject},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     html::{layout::Page, prose},
@@ -35,7 +35,7 @@ fn has_logs(explanation: &Explanation) -> bool {
     matches!(explanation.about(), Some(Deployment(_) | Service { .. } | Replica(_)))
 }
 
-fn render_explanation(explanation: &Explanation) -> Markup {
+fn render_explanation(explanation: &Explanation) -> Html {
     html! {
         h2 { "About the " (explanation.subject) }
         dl.card {

@@ -7,7 +7,7 @@ use jaco_client::{
     Error, ErrorCode, UsageQuery,
     model::{ClusterProblem, DeploymentName, ProblemSubject, Timestamp, units},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use tokio::time::timeout;
 
 use super::{logs, timeline};
@@ -95,7 +95,7 @@ fn find_problem(visit: &Visit) -> Result<&ClusterProblem, Error> {
 }
 
 /// Returns a part of the page, unless its data has expired, was deleted or is out of reach.
-async fn gather(part: impl Future<Output = Result<Markup, Error>>) -> Option<Markup> {
+async fn gather(part: impl Future<Output = Result<Html, Error>>) -> Option<Html> {
     let result = timeout(EVIDENCE_TIMEOUT, part).await.ok()?;
     result.inspect_err(|error| tracing::debug!(%error, "cannot show a part of an incident")).ok()
 }
@@ -118,7 +118,7 @@ impl<'a> Incident<'a> {
         self.problem.since.after(self.problem.measure_duration(self.visit.now))
     }
 
-    fn render_summary(&self, is_open: bool) -> Markup {
+    fn render_summary(&self, is_open: bool) -> Html {
         let Self { visit, problem, .. } = self;
         let duration = units::span(problem.measure_duration(visit.now));
 
@@ -144,7 +144,7 @@ impl<'a> Incident<'a> {
         }
     }
 
-    async fn draw_graphs(&self) -> Result<Markup, Error> {
+    async fn draw_graphs(&self) -> Result<Html, Error> {
         let client = &self.visit.client;
         let only = self.deployments.first().filter(|_| self.deployments.len() == 1);
         let until = self.end().after(GRAPH_MARGIN).min(self.visit.now);
@@ -189,7 +189,7 @@ impl<'a> Incident<'a> {
         }
     }
 
-    async fn render_logs(&self) -> Result<Markup, Error> {
+    async fn render_logs(&self) -> Result<Html, Error> {
         let Some(name) = self.choose_log() else { return Ok(html! {}) };
         let at = self.problem.since;
         let lines = logs::render_moment(self.visit, name, at).await?;

@@ -4,7 +4,7 @@ use jaco_client::{
     Error,
     model::{ClusterProblem, NotificationTarget, Role, units},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     actions::Action,
@@ -41,7 +41,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     Ok(Page::new("Incidents", body))
 }
 
-fn list_incident(visit: &Visit, problem: &ClusterProblem) -> [Markup; 4] {
+fn list_incident(visit: &Visit, problem: &ClusterProblem) -> [Html; 4] {
     let (tone, label) = rate_problem(problem);
     [
         html! { a.name href=(link_incident(problem)) { (problem.title) } },
@@ -51,7 +51,7 @@ fn list_incident(visit: &Visit, problem: &ClusterProblem) -> [Markup; 4] {
     ]
 }
 
-fn list_target(visit: &Visit, target: &NotificationTarget) -> [Markup; 5] {
+fn list_target(visit: &Visit, target: &NotificationTarget) -> [Html; 5] {
     let state = match (&target.error, target.pending) {
         (Some(error), _) => html! { (Tone::Bad.badge("failing")) (note(Some(error))) },
         (None, 0) => Tone::Idle.badge("nothing to send"),

@@ -6,7 +6,7 @@ use jaco_client::{
     Error,
     model::{DeploymentName, ServiceStorage},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_saphyr::to_string;
 
 use crate::{
@@ -48,7 +48,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
 }
 
 /// Shows YAML with its keys in colour. The services have sections of their own.
-fn render_yaml(yaml: Result<String, impl Display>) -> Markup {
+fn render_yaml(yaml: Result<String, impl Display>) -> Html {
     let yaml = yaml.unwrap_or_else(|error| error.to_string());
     html! {
         pre {

@@ -7,7 +7,7 @@ use jaco_client::{
         ProblemSubject, UsageHistory, units,
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{edge::name_role, overview::read_last_minute, replicas::render_replicas};
 use crate::{
@@ -53,7 +53,7 @@ fn list_node(
     row: &NodeSummary,
     edge: &EdgeStatus,
     usage: &UsageHistory,
-) -> [Markup; 5] {
+) -> [Html; 5] {
     let node = &row.node;
     [
         html! { a.name href=(link_to("nodes", node.name.as_str())) { (node.name) } },
@@ -64,7 +64,7 @@ fn list_node(
     ]
 }
 
-fn render_actions(visit: &Visit, node: &Node, edge: &EdgeStatus) -> Markup {
+fn render_actions(visit: &Visit, node: &Node, edge: &EdgeStatus) -> Html {
     let name = node.name.as_str();
     let is_server = !edge.is_witness(&node.name);
 
@@ -99,7 +99,7 @@ async fn render_node(visit: &Visit, row: &NodeSummary, edge: &EdgeStatus) -> Res
     Ok(Page::new(&node.name, body).with_tools(tools))
 }
 
-fn draw_usage(node: &Node, frame: &ChartFrame<'_>) -> Markup {
+fn draw_usage(node: &Node, frame: &ChartFrame<'_>) -> Html {
     html! {
         div.card.charts {
             (trace_cpu(node, frame.history).chart(frame))
@@ -110,7 +110,7 @@ fn draw_usage(node: &Node, frame: &ChartFrame<'_>) -> Markup {
 }
 
 /// Shows the shares of its CPU, its memory and its disk that a node uses.
-pub(super) fn render_meters(row: &NodeSummary, usage: &UsageHistory) -> Markup {
+pub(super) fn render_meters(row: &NodeSummary, usage: &UsageHistory) -> Html {
     let node = &row.node;
     let shares = [
         ("CPU", trace_cpu(node, usage).last_share()),
@@ -139,7 +139,7 @@ fn is_about_node(problem: &ClusterProblem, name: &NodeName) -> bool {
     matches!(problem.about(), Some(Node(own) | Disk(own) | Clock(own) | Drain(own)) if own == *name)
 }
 
-fn render_facts(row: &NodeSummary, edge: &EdgeStatus) -> Markup {
+fn render_facts(row: &NodeSummary, edge: &EdgeStatus) -> Html {
     let facts = &row.node.facts;
     let cores = facts.cpu_millis.div_ceil(1000) as usize;
 

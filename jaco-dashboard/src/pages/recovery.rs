@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use jaco_client::model::{DeploymentName, DrillStage, Exposure, VolumeCopy, VolumeRef};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     actions::Action,
@@ -11,7 +11,7 @@ use crate::{
     visit::Visit,
 };
 
-pub(super) fn render_drills(visit: &Visit, exposure: &Exposure) -> Markup {
+pub(super) fn render_drills(visit: &Visit, exposure: &Exposure) -> Html {
     let names =
         BTreeSet::from_iter(exposure.volumes.iter().map(|exposed| &exposed.volume.deployment));
     let rows = names.iter().map(|name| list_drill(visit, exposure, name));
@@ -24,7 +24,7 @@ pub(super) fn render_drills(visit: &Visit, exposure: &Exposure) -> Markup {
     }
 }
 
-fn list_drill(visit: &Visit, exposure: &Exposure, name: &DeploymentName) -> [Markup; 4] {
+fn list_drill(visit: &Visit, exposure: &Exposure, name: &DeploymentName) -> [Html; 4] {
     let drill = exposure.drills.iter().find(|drill| drill.deployment == *name);
     let result = drill.and_then(|drill| drill.result.as_ref());
     let state = match result {
@@ -41,7 +41,7 @@ fn list_drill(visit: &Visit, exposure: &Exposure, name: &DeploymentName) -> [Mar
     [deployment_link(name), state, details, Action::Drill.button(visit, name.as_str())]
 }
 
-pub(super) fn render_trash(visit: &Visit, trash: &[VolumeCopy]) -> Markup {
+pub(super) fn render_trash(visit: &Visit, trash: &[VolumeCopy]) -> Html {
     let rows = trash.iter().filter_map(|copy| list_deleted(visit, copy));
 
     html! {
@@ -52,7 +52,7 @@ pub(super) fn render_trash(visit: &Visit, trash: &[VolumeCopy]) -> Markup {
     }
 }
 
-fn list_deleted(visit: &Visit, copy: &VolumeCopy) -> Option<[Markup; 5]> {
+fn list_deleted(visit: &Visit, copy: &VolumeCopy) -> Option<[Html; 5]> {
     let author = copy.deleted_by.as_ref().map(|identity| format!("by {identity}"));
     let remark = copy.reason.as_ref().map(|reason| format!("Not as it was last used: {reason}"));
     let remark = remark.filter(|_| !copy.was_in_use);

@@ -1,7 +1,7 @@
 //! Lists replicas with their ages and restarts.
 
 use jaco_client::model::{ReplicaId, ReplicaState, ReplicaStatus};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     html::{current_badge, explain_link, note, plain, table, time},
@@ -11,7 +11,7 @@ use crate::{
 pub(super) fn render_replicas<'a>(
     visit: &Visit,
     replicas: impl Iterator<Item = &'a ReplicaStatus>,
-) -> Markup {
+) -> Html {
     let rows = replicas.map(|replica| list_replica(visit, replica));
     table(
         ["Replica", "State", "Node", "Since", "Restarts", "Actions"],
@@ -20,7 +20,7 @@ pub(super) fn render_replicas<'a>(
     )
 }
 
-fn list_replica(visit: &Visit, replica: &ReplicaStatus) -> [Markup; 6] {
+fn list_replica(visit: &Visit, replica: &ReplicaStatus) -> [Html; 6] {
     let id = replica.id.to_string();
     let reason = replica.reason.as_ref().filter(|_| replica.state != ReplicaState::Completed);
     [
@@ -46,7 +46,7 @@ fn has_process(replica: &ReplicaStatus) -> bool {
     matches!(replica.state, Starting | Running | Degraded | Updating)
 }
 
-pub(super) fn link_terminal(visit: &Visit, id: &ReplicaId) -> Markup {
+pub(super) fn link_terminal(visit: &Visit, id: &ReplicaId) -> Html {
     let url = link_to("terminal", &id.to_string());
     html! {
         @if visit.offers_terminal(id) {

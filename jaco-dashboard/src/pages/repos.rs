@@ -4,7 +4,7 @@ use jaco_client::{
     Error,
     model::{DeploymentName, GitCommit, RepoStatus, StackState, StackStatus},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     actions::Action,
@@ -21,7 +21,7 @@ pub(super) fn render_commits(
     visit: &Visit,
     repos: &[RepoStatus],
     only: Option<&DeploymentName>,
-) -> Markup {
+) -> Html {
     let mut rows = Vec::new();
     for repo in repos {
         let is_shown = |stack: &&StackStatus| only.is_none() || stack.deployment.as_ref() == only;
@@ -38,11 +38,11 @@ pub(super) fn render_commits(
     }
 }
 
-fn render_commit(commit: &GitCommit) -> Markup {
+fn render_commit(commit: &GitCommit) -> Html {
     html! { code { (commit.short_id()) } " " (commit.subject) " (" (commit.author) ")" }
 }
 
-fn list_stack(visit: &Visit, repo: &RepoStatus, stack: &StackStatus) -> [Markup; 5] {
+fn list_stack(visit: &Visit, repo: &RepoStatus, stack: &StackStatus) -> [Html; 5] {
     let tone = match stack.state {
         StackState::Deployed => Tone::Good,
         StackState::Queued | StackState::Building | StackState::Deploying => Tone::Busy,

@@ -6,7 +6,7 @@ use jaco_client::{
     Error, RevisionSummary,
     model::{DeploymentName, GitCommit},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::updates::{read_updates, render_safety_points};
 use crate::{
@@ -50,7 +50,7 @@ async fn render_changes(
     name: &DeploymentName,
     history: &[RevisionSummary],
     chosen: Option<u64>,
-) -> Result<Markup, Error> {
+) -> Result<Html, Error> {
     let mut pairs = history.array_windows();
     let Some([new, old]) = pairs.find(|[new, _]| chosen.is_none_or(|chosen| chosen == new.number))
     else {
@@ -71,7 +71,7 @@ fn list_revision(
     name: &DeploymentName,
     revision: &RevisionSummary,
     commit: Option<&GitCommit>,
-) -> [Markup; 5] {
+) -> [Html; 5] {
     let number = revision.number.to_string();
     let rollback = if revision.in_force {
         Tone::Good.badge("active")

@@ -7,7 +7,7 @@ use jaco_client::{
         ProblemSubject, RouteDefinition, ServiceName,
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     html::{Tone, badge, explain_link, layout::Page, note, plain, table, time},
@@ -103,7 +103,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
 }
 
 /// Shows the address of a route, as a link unless it has a wildcard.
-pub(super) fn route_link(route: &RouteDefinition<Hidden>) -> Markup {
+pub(super) fn route_link(route: &RouteDefinition<Hidden>) -> Html {
     let address = format!("{}{}", route.domain, route.path.trim_end_matches('/'));
     if route.domain.contains('*') {
         return plain(address);
@@ -113,7 +113,7 @@ pub(super) fn route_link(route: &RouteDefinition<Hidden>) -> Markup {
     html! { a.name href=(route.url()) rel="noreferrer" { (address) } }
 }
 
-fn render_target(deployment: &DeploymentName, service: &ServiceName, port: u16) -> Markup {
+fn render_target(deployment: &DeploymentName, service: &ServiceName, port: u16) -> Html {
     html! { (explain_link(&format!("{deployment}/{service}"))) ":" (port) }
 }
 
@@ -121,7 +121,7 @@ fn list_route(
     visit: &Visit,
     deployment: &DeploymentStatus,
     route: &RouteDefinition<Hidden>,
-) -> [Markup; 5] {
+) -> [Html; 5] {
     let service = deployment.services.iter().find(|service| service.name == route.service);
     let healthy = service.map_or(0, |service| service.running);
 
@@ -135,7 +135,7 @@ fn list_route(
     [route_link(route), tone.badge(label), target, plain(healthy), plain(guards)]
 }
 
-fn list_certificate(visit: &Visit, row: &CertificateSummary) -> [Markup; 5] {
+fn list_certificate(visit: &Visit, row: &CertificateSummary) -> [Html; 5] {
     let served = row.certificate.as_ref();
     let expiry = served.map(|served| time(visit.now, served.not_after)).unwrap_or_default();
     let issuer = served.map(|served| plain(&served.issuer)).unwrap_or_default();
@@ -143,7 +143,7 @@ fn list_certificate(visit: &Visit, row: &CertificateSummary) -> [Markup; 5] {
     [plain(&row.domain), badge(&row.phase), expiry, issuer, note(row.reason.as_ref())]
 }
 
-fn list_port(row: &PortSummary) -> [Markup; 2] {
+fn list_port(row: &PortSummary) -> [Html; 2] {
     let port = html! { (row.port) "/" (row.protocol) };
     [port, render_target(&row.deployment, &row.service, row.target)]
 }

@@ -10,7 +10,7 @@ use jaco_client::{
         ReplicaState, Timestamp, units,
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     html::{
@@ -60,7 +60,7 @@ impl TimelineEntry {
         }
     }
 
-    fn render(&self, now: Timestamp) -> [Markup; 5] {
+    fn render(&self, now: Timestamp) -> [Html; 5] {
         match self {
             Self::Audit(record) => list_audit_record(record, now),
             Self::Replica(event) => list_replica_event(event, now),
@@ -120,7 +120,7 @@ pub(super) async fn render_changes(
     period: Range<Timestamp>,
     began: Timestamp,
     deployments: &BTreeSet<DeploymentName>,
-) -> Result<Markup, Error> {
+) -> Result<Html, Error> {
     let mut query = AuditQuery::default().with_since(period.start);
     query.until = Some(period.end);
     let mut records: Vec<_> = visit.client.audit_log(&query).await?.try_collect().await?;
@@ -195,7 +195,7 @@ async fn read_entries(
     Ok(entries)
 }
 
-fn list_audit_record(record: &AuditRecord, now: Timestamp) -> [Markup; 5] {
+fn list_audit_record(record: &AuditRecord, now: Timestamp) -> [Html; 5] {
     let mut facts = record.details();
     let subject = SUBJECT_KEYS.into_iter().find_map(|key| facts.remove(key));
 
@@ -221,7 +221,7 @@ fn list_audit_record(record: &AuditRecord, now: Timestamp) -> [Markup; 5] {
     ]
 }
 
-fn list_replica_event(event: &ReplicaEvent, now: Timestamp) -> [Markup; 5] {
+fn list_replica_event(event: &ReplicaEvent, now: Timestamp) -> [Html; 5] {
     [
         plain(&event.replica),
         badge(&event.state),
@@ -231,7 +231,7 @@ fn list_replica_event(event: &ReplicaEvent, now: Timestamp) -> [Markup; 5] {
     ]
 }
 
-fn list_problem(problem: &ClusterProblem, now: Timestamp) -> [Markup; 5] {
+fn list_problem(problem: &ClusterProblem, now: Timestamp) -> [Html; 5] {
     let (tone, label) = rate_problem(problem);
     let duration = units::span(problem.measure_duration(now));
     let is_over = problem.recovered_at.or(problem.ended_at).is_some();

@@ -4,7 +4,7 @@ use jaco_client::{
     Error, UpdateQuery,
     model::{DeploymentName, DeploymentUpdates, ImageUpdate, ImageUpdateState, SafetyPoint, units},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     actions::Action,
@@ -22,7 +22,7 @@ pub(crate) async fn read_updates(
 }
 
 /// Counts the newer images of a deployment, if it has any.
-pub(super) fn render_badge(all: &[DeploymentUpdates], name: &DeploymentName) -> Markup {
+pub(super) fn render_badge(all: &[DeploymentUpdates], name: &DeploymentName) -> Html {
     let Some(own) = all.iter().find(|updates| updates.deployment == *name) else { return html! {} };
     let count = own.list_outdated().count();
     let has_failed = own.images.iter().any(|image| image.state == ImageUpdateState::Error);
@@ -32,7 +32,7 @@ pub(super) fn render_badge(all: &[DeploymentUpdates], name: &DeploymentName) -> 
     }
 }
 
-pub(super) fn render_images(visit: &Visit, updates: &DeploymentUpdates) -> Markup {
+pub(super) fn render_images(visit: &Visit, updates: &DeploymentUpdates) -> Html {
     let rows =
         Vec::from_iter(updates.images.iter().filter_map(|image| list_image(visit, updates, image)));
     html! {
@@ -55,7 +55,7 @@ fn list_image(
     visit: &Visit,
     updates: &DeploymentUpdates,
     image: &ImageUpdate,
-) -> Option<[Markup; 5]> {
+) -> Option<[Html; 5]> {
     let id = format!("{}/{}", updates.deployment, image.service);
     let (tone, action) = match image.state {
         ImageUpdateState::Outdated => (Tone::Idle, Action::Update.button(visit, &id)),
@@ -71,7 +71,7 @@ fn list_image(
     ])
 }
 
-pub(super) fn render_safety_points(visit: &Visit, updates: &DeploymentUpdates) -> Markup {
+pub(super) fn render_safety_points(visit: &Visit, updates: &DeploymentUpdates) -> Html {
     let rows =
         updates.safety_points.iter().map(|point| list_point(visit, &updates.deployment, point));
     html! {
@@ -84,7 +84,7 @@ pub(super) fn render_safety_points(visit: &Visit, updates: &DeploymentUpdates) -
     }
 }
 
-fn list_point(visit: &Visit, name: &DeploymentName, point: &SafetyPoint) -> [Markup; 5] {
+fn list_point(visit: &Visit, name: &DeploymentName, point: &SafetyPoint) -> [Html; 5] {
     let number = point.revision.to_string();
     let lack =
         (!point.left_out.is_empty()).then(|| format!("lacks {}", units::join(&point.left_out)));

@@ -7,7 +7,7 @@ use jaco_client::{
         VolumeExposure, VolumeKind, VolumeRef, VolumeState, VolumeTransfer, units,
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::recovery::{render_drills, render_trash};
 use crate::{
@@ -67,7 +67,7 @@ fn is_out_of_reach(visit: &Visit, volume: &VolumeDetails) -> bool {
     visit.find_problem(&ProblemSubject::Node(volume.summary.node.clone())).is_some()
 }
 
-fn list_volume(visit: &Visit, volume: &VolumeDetails, exposure: &Exposure) -> [Markup; 7] {
+fn list_volume(visit: &Visit, volume: &VolumeDetails, exposure: &Exposure) -> [Html; 7] {
     let state = if is_out_of_reach(visit, volume) {
         Tone::Bad.badge("node down")
     } else {
@@ -85,7 +85,7 @@ fn list_volume(visit: &Visit, volume: &VolumeDetails, exposure: &Exposure) -> [M
     ]
 }
 
-fn render_last_backup(visit: &Visit, volume: &VolumeDetails) -> Markup {
+fn render_last_backup(visit: &Visit, volume: &VolumeDetails) -> Html {
     let status = volume.backup.as_ref();
     let last = status.and_then(|status| Some((status.taken_at?, status.bytes)));
     let error = status.and_then(|status| status.error.as_ref());
@@ -103,7 +103,7 @@ fn render_last_backup(visit: &Visit, volume: &VolumeDetails) -> Markup {
     }
 }
 
-fn render_exposure(visit: &Visit, volume: &VolumeDetails, exposure: &Exposure) -> Markup {
+fn render_exposure(visit: &Visit, volume: &VolumeDetails, exposure: &Exposure) -> Html {
     let is_same = |exposed: &&VolumeExposure| {
         exposed.volume.id == volume.id && exposed.node.as_ref() == Some(&volume.summary.node)
     };
@@ -121,14 +121,14 @@ fn render_exposure(visit: &Visit, volume: &VolumeDetails, exposure: &Exposure) -
     }
 }
 
-fn render_loss(visit: &Visit, loss: &ExpectedLoss) -> Markup {
+fn render_loss(visit: &Visit, loss: &ExpectedLoss) -> Html {
     match loss.recovery_point() {
         Some(point) => html! { "writes since " (time(visit.now, point.taken_at)) },
         None => Tone::Warning.badge("everything"),
     }
 }
 
-fn render_copies(visit: &Visit, volume: &VolumeDetails) -> Markup {
+fn render_copies(visit: &Visit, volume: &VolumeDetails) -> Html {
     html! {
         @for copy in &volume.copies {
             p {
@@ -140,7 +140,7 @@ fn render_copies(visit: &Visit, volume: &VolumeDetails) -> Markup {
     }
 }
 
-fn render_tools(visit: &Visit, volume: &VolumeDetails) -> Markup {
+fn render_tools(visit: &Visit, volume: &VolumeDetails) -> Html {
     if !is_managed(volume) {
         return html! {};
     }
@@ -159,7 +159,7 @@ fn render_tools(visit: &Visit, volume: &VolumeDetails) -> Markup {
     }
 }
 
-fn render_transfers(visit: &Visit, title: &str, transfers: &[VolumeTransfer]) -> Markup {
+fn render_transfers(visit: &Visit, title: &str, transfers: &[VolumeTransfer]) -> Html {
     if transfers.is_empty() {
         return html! {};
     }
@@ -171,7 +171,7 @@ fn render_transfers(visit: &Visit, title: &str, transfers: &[VolumeTransfer]) ->
     }
 }
 
-fn list_transfer(visit: &Visit, transfer: &VolumeTransfer) -> [Markup; 5] {
+fn list_transfer(visit: &Visit, transfer: &VolumeTransfer) -> [Html; 5] {
     let kind = transfer.kind.as_str().replace('_', " ");
     let sent = transfer.sent_bytes;
     // The total is the size of the files, and an archive adds headers.

@@ -180,7 +180,7 @@ mod tests {
             &b"PROXY TCP4 1.2.3.4 5.6.7.8 1\r\n"[..],
             b"PROXY TCP4 ::1 ::1 1 2\r\n",
             b"PROXY TCP4 1.2.3.4 5.6.7.8 1 99999\r\n",
-            &[b'P', b'R', b'O', b'X', b'Y', b' ', b'x'].repeat(40),
+            &b"PROXY x".repeat(40),
         ] {
             assert_eq!(read(broken), HeaderScan::Invalid, "{broken:?}");
         }

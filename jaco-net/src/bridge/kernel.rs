@@ -9,13 +9,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use futures::TryStreamExt as _;
 use ipnet::IpNet;
 use rtnetlink::{
     LinkBridge, LinkBridgePort, LinkUnspec,
     packet_route::{
         address::{AddressAttribute, AddressMessage},
-        link::{InfoKind, LinkAttribute},
+        link::InfoKind,
     },
 };
 
@@ -126,11 +125,10 @@ async fn peer_addresses(
     (index, namespace): (u32, i32),
 ) -> Result<BTreeSet<IpNet>, NetError> {
     let there = AddressAttribute::TargetNetNsId(namespace);
-    let mut get = links.0.address().get().set_link_index_filter(index);
-    get.message_mut().header.index = index;
-    get.message_mut().attributes.push(there.clone());
-    let held: Result<Vec<AddressMessage>, _> = get.execute().try_collect().await;
-    match held {
+    let mut question = AddressMessage::default();
+    question.header.index = index;
+    question.attributes.push(there.clone());
+    match links.dump_addresses(question).await {
         // An old kernel ignores the namespace and returns local addresses.
         Ok(held) => Ok(held
             .iter()
@@ -176,16 +174,16 @@ async fn apply_change(
     match change {
         BridgeChange::Missing => Ok(()),
         BridgeChange::Address(address) => {
-            let add = links.0.address().add(bridge, address.addr(), address.prefix_len());
+            let add = links.0.address().add_ip(bridge, address.addr(), address.prefix_len());
             ignore_existing(add.execute().await, "address")
         }
         BridgeChange::Port(name) => {
             let Some(index) = index_of(name) else { return Ok(()) };
-            let joined = LinkUnspec::new_with_index(index).controller(bridge).up().build();
+            let joined = LinkUnspec::new_with_ifindex(index).controller(bridge).up().build();
             ignore_errors(links.0.link().set(joined).execute().await, &[ENODEV], "port of a bridge")
         }
         BridgeChange::Down => {
-            let up = LinkUnspec::new_with_index(bridge).up().build();
+            let up = LinkUnspec::new_with_ifindex(bridge).up().build();
             ignore_errors(links.0.link().set(up).execute().await, &[ENODEV], "bridge")
         }
         BridgeChange::Filter => {
@@ -217,8 +215,7 @@ async fn create_bridge(links: &Links, name: &InterfaceName) -> Result<u32, NetEr
         what: "bridge",
         source: "it disappeared right after its creation".into(),
     })?;
-    let alias = LinkAttribute::IfAlias(CREATED_ALIAS.to_owned());
-    let set_alias = LinkUnspec::new_with_index(index).append_extra_attribute(alias).build();
+    let set_alias = LinkUnspec::new_with_ifindex(index).alias(CREATED_ALIAS).build();
     ignore_errors(links.0.link().set(set_alias).execute().await, &[ENODEV], "bridge")?;
     Ok(index)
 }

@@ -44,7 +44,7 @@ impl ContainerInterface {
         // have them.
         let mut hardware: HardwareAddress = rand::random();
         hardware[0] = 0xfe;
-        let connected = LinkUnspec::new_with_index(index)
+        let connected = LinkUnspec::new_with_ifindex(index)
             .address(hardware.to_vec())
             .mtu(bridge.mtu)
             .controller(bridge.index)

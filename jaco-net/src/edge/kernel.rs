@@ -11,11 +11,13 @@ use std::{
 };
 
 use async_trait::async_trait;
-use futures::TryStreamExt as _;
 use ipnet::IpNet;
-use rtnetlink::packet_route::{
-    address::{AddressAttribute, AddressFlags, AddressHeaderFlags, AddressMessage, CacheInfo},
-    link::{LinkAttribute, LinkFlags},
+use rtnetlink::{
+    AddressMessageBuilder, LinkUnspec,
+    packet_route::{
+        address::{AddressAttribute, AddressFlags, AddressHeaderFlags, AddressMessage},
+        link::{LinkAttribute, LinkFlags},
+    },
 };
 use tokio::sync::{MappedMutexGuard, Mutex, MutexGuard};
 
@@ -79,16 +81,16 @@ impl HostInterfaces for KernelInterfaces {
             Err(error) => return Err(error),
         };
 
-        let mut lifetimes = CacheInfo::default();
-        lifetimes.ifa_valid = lifetime.min(MAX_ADDRESS_LIFETIME).as_secs() as u32;
-        // Duplicate address detection would take a second, and fail during a handover.
-        let flags = AddressFlags::Nodad | AddressFlags::Noprefixroute;
-        let attributes = [AddressAttribute::CacheInfo(lifetimes), AddressAttribute::Flags(flags)];
+        let valid_seconds = lifetime.min(MAX_ADDRESS_LIFETIME).as_secs() as u32;
+        let message = AddressMessageBuilder::<IpAddr>::new()
+            .ifindex(index)
+            .address(address, IpNet::from(address).prefix_len())
+            .lifetimes(0, valid_seconds)
+            // Duplicate address detection would take a second, and fail during a handover.
+            .flags(AddressFlags::NoDad | AddressFlags::NoPrefixRoute)
+            .build();
 
-        let prefix_length = IpNet::from(address).prefix_len();
-        let mut request =
-            Links::connect()?.0.address().add(index, address, prefix_length).replace();
-        request.message_mut().attributes.extend(attributes);
+        let request = Links::connect()?.0.address().replace(message);
         Ok(request.execute().await.map_err(refused("floating address"))?)
     }
 
@@ -141,7 +143,7 @@ async fn run_nft(script: &str) -> Result<(), NetError> {
 }
 
 async fn list_messages(links: &Links) -> Result<Vec<AddressMessage>, NetError> {
-    let all = links.0.address().get().execute().try_collect().await;
+    let all = links.dump_addresses(AddressMessage::default()).await;
     all.map_err(|error| unreadable("addresses", error))
 }
 
@@ -166,7 +168,7 @@ fn read_address(message: &AddressMessage) -> Option<InterfaceAddress> {
 
 async fn read_link(index: u32) -> Result<EthernetLink, FloatingError> {
     let links = Links::connect()?;
-    let found = links.0.link().get().match_index(index).execute().try_next().await;
+    let found = links.get_link(LinkUnspec::new_with_ifindex(index).build()).await;
     let found = found.map_err(|error| unreadable("interface", error))?;
     let message = found.ok_or(FloatingError::NoNetwork)?;
 
@@ -181,7 +183,7 @@ async fn read_link(index: u32) -> Result<EthernetLink, FloatingError> {
     }
 
     let flags = message.header.flags;
-    let has_neighbours = !flags.intersects(LinkFlags::Noarp | LinkFlags::Loopback)
+    let has_neighbours = !flags.intersects(LinkFlags::NoArp | LinkFlags::Loopback)
         && !LOCAL_BRIDGES.iter().any(|prefix| name.starts_with(prefix));
     let (Some(mac), true) = (mac, has_neighbours) else {
         return Err(FloatingError::NotEthernet(name));

@@ -5,7 +5,8 @@
 
 use std::io;
 
-use netlink_sys::{Socket, SocketAddr, protocols::NETLINK_NETFILTER};
+use netlink_sys::{Socket, SocketAddr};
+use nix::libc::NETLINK_NETFILTER;
 
 use super::notification::{ChangedTables, MAX_DATAGRAM_BYTES, NFTABLES};
 
@@ -39,8 +40,8 @@ impl ChangeLog {
 }
 
 fn open_subscription() -> io::Result<Socket> {
-    let mut socket = Socket::new(NETLINK_NETFILTER)?;
-    socket.set_non_blocking(true)?;
+    let socket = Socket::new(NETLINK_NETFILTER)?;
+    socket.set_nonblocking(true)?;
     socket.bind(&SocketAddr::new(0, NFTABLES))?;
     Ok(socket)
 }
@@ -48,11 +49,12 @@ fn open_subscription() -> io::Result<Socket> {
 /// Reads the notifications that have arrived.
 fn read_all(socket: &Socket, table: &str) -> io::Result<ChangedTables> {
     let mut changed = ChangedTables::default();
-    let mut datagram = Vec::with_capacity(MAX_DATAGRAM_BYTES);
+    let mut datagram = vec![0; MAX_DATAGRAM_BYTES];
     loop {
-        datagram.clear();
         match socket.recv(&mut datagram, 0) {
-            Ok(_) => changed = changed.union(ChangedTables::from_datagram(&datagram, table)),
+            Ok(length) => {
+                changed = changed.union(ChangedTables::from_datagram(&datagram[..length], table));
+            }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(changed),
             Err(error) => return Err(error),
         }

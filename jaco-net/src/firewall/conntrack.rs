@@ -6,9 +6,8 @@
 use std::{io, time::Duration};
 
 use netlink_packet_core::{ErrorBuffer, NLMSG_DONE, NLMSG_ERROR};
-use netlink_sys::{
-    AsyncSocket, AsyncSocketExt, Socket, SocketAddr, TokioSocket, protocols::NETLINK_NETFILTER,
-};
+use netlink_sys::{AsyncSocket, AsyncSocketExt, Socket, SocketAddr, TokioSocket};
+use nix::libc::NETLINK_NETFILTER;
 
 use super::{
     Ruleset,
@@ -26,10 +25,10 @@ pub(super) async fn forget(
     affected: AffectedConnections,
 ) -> io::Result<usize> {
     let all = async {
-        let mut socket = TokioSocket::new(NETLINK_NETFILTER)?;
-        socket.socket_mut().bind_auto()?;
+        let socket = TokioSocket::new(NETLINK_NETFILTER)?;
+        socket.socket_ref().bind_auto()?;
         let mut forgotten = 0;
-        for one in list(&mut socket, held, desired, affected).await? {
+        for one in list(&socket, held, desired, affected).await? {
             forgotten += usize::from(delete_if_stale(socket.socket_ref(), &one, held, desired)?);
             tokio::task::consume_budget().await;
         }
@@ -41,7 +40,7 @@ pub(super) async fn forget(
 
 /// Lists the stale connections.
 async fn list(
-    socket: &mut TokioSocket,
+    socket: &TokioSocket,
     held: &Ruleset,
     desired: &Ruleset,
     affected: AffectedConnections,
@@ -89,7 +88,7 @@ fn delete_if_stale(
     }
 }
 
-async fn send(socket: &mut TokioSocket, what: &[u8]) -> io::Result<()> {
+async fn send(socket: &TokioSocket, what: &[u8]) -> io::Result<()> {
     socket.send_to(what, &SocketAddr::new(0, 0)).await.map(|_| ())
 }
 

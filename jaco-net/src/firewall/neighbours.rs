@@ -10,9 +10,13 @@ use std::{
 };
 
 use jaco_model::sync::LockExt as _;
-use rtnetlink::packet_route::{
-    link::LinkAttribute,
-    neighbour::{NeighbourFlags, NeighbourState},
+use rtnetlink::{
+    NeighbourMessageBuilder,
+    packet_route::{
+        AddressFamily,
+        link::LinkAttribute,
+        neighbour::{NeighbourFlags, NeighbourState},
+    },
 };
 use tokio::task::AbortHandle;
 
@@ -107,7 +111,13 @@ async fn add_addresses(bridges: &BTreeSet<InterfaceName>) {
 }
 
 async fn add_address(links: &Links, bridge: u32) -> Result<(), NetError> {
-    let add = links.0.neighbours().add_bridge(bridge, &HARDWARE_ADDRESS);
-    let added = add.flags(NeighbourFlags::Own).state(NeighbourState::Permanent).execute().await;
+    let entry = NeighbourMessageBuilder::new()
+        .family(AddressFamily::Bridge)
+        .ifindex(bridge)
+        .link_layer_address(&HARDWARE_ADDRESS)
+        .flags(NeighbourFlags::Own)
+        .state(NeighbourState::Permanent)
+        .build();
+    let added = links.0.neighbour().add(entry).execute().await;
     ignore_errors(added, &[EEXIST, ENODEV], "address of a bridge")
 }

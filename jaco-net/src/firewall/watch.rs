@@ -6,7 +6,8 @@
 use std::{future::poll_fn, io, sync::Mutex, task::Poll, time::Duration};
 
 use jaco_model::sync::LockExt as _;
-use netlink_sys::{AsyncSocket, SocketAddr, TokioSocket, protocols::NETLINK_NETFILTER};
+use netlink_sys::{AsyncSocket, SocketAddr, TokioSocket};
+use nix::libc::NETLINK_NETFILTER;
 use tokio::{sync::watch, task::AbortHandle};
 
 use super::notification::{MAX_DATAGRAM_BYTES, NFTABLES, PendingTransaction};
@@ -51,8 +52,8 @@ impl Drop for Notifications {
 }
 
 fn open_subscription() -> io::Result<TokioSocket> {
-    let mut socket = TokioSocket::new(NETLINK_NETFILTER)?;
-    socket.socket_mut().bind(&SocketAddr::new(0, NFTABLES))?;
+    let socket = TokioSocket::new(NETLINK_NETFILTER)?;
+    socket.socket_ref().bind(&SocketAddr::new(0, NFTABLES))?;
     Ok(socket)
 }
 
@@ -77,7 +78,7 @@ async fn listen(
 
 /// Notifies once for each burst of changes, until the socket fails or notifications were lost.
 async fn forward_notifications(socket: &TokioSocket, table: &str, changed: &watch::Sender<u64>) {
-    let mut datagram = Vec::with_capacity(MAX_DATAGRAM_BYTES);
+    let mut datagram = vec![0; MAX_DATAGRAM_BYTES];
     // The kernel delivers each notification to one socket after the other. At the end of a transaction, `ChangeLog` has
     // all notifications about it, too. Tasks that were woken earlier could miss a change there.
     let mut pending = PendingTransaction::default();
@@ -86,9 +87,8 @@ async fn forward_notifications(socket: &TokioSocket, table: &str, changed: &watc
         let mut concerned = false;
         let burst = poll_fn(|context| {
             loop {
-                datagram.clear();
                 match socket.poll_recv(context, &mut datagram) {
-                    Poll::Ready(Ok(())) => concerned |= pending.add(&datagram, table),
+                    Poll::Ready(Ok(length)) => concerned |= pending.add(&datagram[..length], table),
                     Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
                     Poll::Pending if received => return Poll::Ready(Ok(())),
                     Poll::Pending => return Poll::Pending,

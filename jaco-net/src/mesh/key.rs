@@ -4,7 +4,7 @@ use std::fmt;
 
 use jaco_model::model::MeshKey;
 use rand::Rng as _;
-use x25519_dalek::StaticSecret;
+use x25519_dalek::{PublicKey, StaticSecret};
 
 /// The private key of this node. It is never printed, and wiped from memory when dropped.
 pub struct PrivateKey(zeroize::Zeroizing<[u8; 32]>);
@@ -29,18 +29,13 @@ impl PrivateKey {
     /// Returns the public key, which the other nodes know.
     #[must_use]
     pub fn public(&self) -> MeshKey {
-        MeshKey(x25519_dalek::PublicKey::from(&self.secret()).to_bytes())
+        MeshKey(PublicKey::from(&StaticSecret::from(*self.0)).to_bytes())
     }
 
     /// Returns the bytes, for loading them into the device.
     #[must_use]
     pub fn expose(&self) -> &[u8; 32] {
         &self.0
-    }
-
-    /// Returns the key in the type of the cryptographic library; also wiped when dropped.
-    pub(super) fn secret(&self) -> StaticSecret {
-        StaticSecret::from(*self.0)
     }
 }
 

@@ -61,7 +61,7 @@ impl ImageConfig {
         let document: Value = serde_json::from_slice(body).ok()?;
         let created =
             document["created"].as_str().and_then(|text| text.parse::<jiff::Timestamp>().ok());
-        let created_at = created.map(|at| Timestamp::from_system_time(at.into()));
+        let created_at = created.and_then(|at| at.try_into().ok()).map(Timestamp::from_system_time);
         Some(Self { platform: read_platform(&document)?, created_at })
     }
 }

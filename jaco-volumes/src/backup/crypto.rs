@@ -134,7 +134,7 @@ impl RepositoryKey {
     /// Returns a key file with which a password opens this key.
     pub(super) fn to_key_file(&self, name: &str, password: &str) -> Value {
         let salt = draw_random::<64>();
-        let cost = scrypt::Params::new(SCRYPT_LOG_N, 8, 1, 64).expect(LENGTHS_FIT);
+        let cost = scrypt::Params::new(SCRYPT_LOG_N, 8, 1).expect(LENGTHS_FIT);
         let mut password_key = Self(Zeroizing::new([0; 64]));
         scrypt::scrypt(password.as_bytes(), &salt, &cost, &mut *password_key.0).expect(LENGTHS_FIT);
 

@@ -398,7 +398,6 @@ impl Output {
 
     /// Prints the error of a command and returns its exit code. With `-o json` or `-o yaml`, the problems
     /// of a manifest are data: a list on standard output.
-    #[must_use]
     pub fn fail(&mut self, error: &Error) -> ExitCode {
         let problems = error.problems_as_data();
         let as_data = self.format != Format::Table && !problems.is_empty();

@@ -73,7 +73,9 @@ wLMDjy9FLAuxZ3q4NlEvkgtyhrr0gtTu6KC4KBJdITbbOeAi1zBIYo0v4iTgt8jJpIidRJnp94ABQkJA
         assert!(keys.verify(b"test", SIGNATURE.as_bytes()));
         assert!(!keys.verify(b"Test", SIGNATURE.as_bytes()));
         assert!(!keys.verify(b"test", b"") && !keys.verify(b"test", &[0xff]));
-        let other = minisign::KeyPair::generate_unencrypted_keypair().unwrap();
+        let other =
+            minisign::KeyPair::generate_unencrypted_keypair(minisign::KeyAlgorithm::Ed25519)
+                .unwrap();
         let signature = minisign::sign(None, &other.sk, &b"test"[..], None, None).unwrap();
         assert!(!keys.verify(b"test", signature.into_string().as_bytes()));
     }

@@ -296,8 +296,10 @@ schema! {
 
 /// Parses the text of the file `file`.
 pub(crate) fn parse(file: &str, text: &str) -> Result<Config, ConfigError> {
-    let read: Option<File> =
-        serde_saphyr::from_str(text).map_err(|e| parse_error(file, text, &e))?;
+    // Templates often quote numbers and booleans.
+    let options = serde_saphyr::options! { coerce_quoted_scalars: true };
+    let read: Option<File> = serde_saphyr::from_str_with_options(text, options)
+        .map_err(|e| parse_error(file, text, &e))?;
     let read = read.unwrap_or_default();
     let at = |at: Location| ConfigPosition::of(file, Some(at));
     let value = |key, from: &Spanned<String>, problem: String| ConfigError::Value {

@@ -41,7 +41,7 @@ pub(super) static HOOK: Schema<HookDraft> = Schema {
              Requires `allow-privileged`.",
             |d, n, r| {
                 d.hook.privileged = values::boolean(n, r).unwrap_or_default();
-                d.privileged_at = Some(n.mark).filter(|_| d.hook.privileged);
+                d.privileged_at = d.hook.privileged.then_some(n.mark);
             },
         ),
         accepted(

@@ -108,7 +108,7 @@ pub(crate) fn read_file(
                 return None;
             }
         };
-        if let Event::DocumentStart(..) = event {
+        if let Event::DocumentStart { .. } = event {
             documents.extend(builder.root.take());
             if documents.len() >= most {
                 let mark = builder.mark(&span);
@@ -227,18 +227,19 @@ impl TreeBuilder<'_, '_> {
     fn event(&mut self, event: Event<'_>, span: &Span) -> Result<(), ParsingStopped> {
         let mut mark = self.mark(span);
         match event {
-            Event::Scalar(text, style, anchor, tag) => {
-                if style == ScalarStyle::Plain && !text.is_ascii() {
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
+                let is_plain = matches!(style, ScalarStyle::Plain { .. });
+                if is_plain && !text.is_ascii() {
                     self.refuse_false_space(mark.line)?;
                 }
                 let text = text.into_owned();
-                if matches!(style, ScalarStyle::Literal | ScalarStyle::Folded) {
+                if matches!(style, ScalarStyle::Literal { .. } | ScalarStyle::Folded { .. }) {
                     mark.length = 1;
                 }
                 let merging = self.tags.merging(tag.as_deref());
                 let plain = match merging {
-                    Merging::Usual => self.plain(style, tag.as_deref(), &mark)?,
-                    _ => style == ScalarStyle::Plain,
+                    Merging::Usual => self.plain(is_plain, tag.as_deref(), &mark)?,
+                    _ => is_plain,
                 };
                 let size = weigh_text(&text);
                 let value = Value::Scalar(Scalar { text, plain });
@@ -246,14 +247,14 @@ impl TreeBuilder<'_, '_> {
                 self.nodes += size;
                 self.finish(node, anchor, 0, size)
             }
-            Event::SequenceStart(style, anchor, tag) => {
+            Event::SequenceStart { style, anchor_id: anchor, tag, .. } => {
                 self.open(Value::List(Vec::new()), style, mark, anchor, tag.as_deref())
             }
-            Event::MappingStart(style, anchor, tag) => {
+            Event::MappingStart { style, anchor_id: anchor, tag, .. } => {
                 self.open(Value::Map(Vec::new()), style, mark, anchor, tag.as_deref())
             }
-            Event::SequenceEnd | Event::MappingEnd => self.close(),
-            Event::Alias(id) => self.alias(id, mark),
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => self.close(),
+            Event::Alias { anchor_id, .. } => self.alias(anchor_id, mark),
             _ => Ok(()),
         }
     }
@@ -261,12 +262,12 @@ impl TreeBuilder<'_, '_> {
     /// Returns true if a scalar may be a number, boolean or null.
     fn plain(
         &mut self,
-        style: ScalarStyle,
+        is_plain: bool,
         tag: Option<&Tag>,
         mark: &Mark,
     ) -> Result<bool, ParsingStopped> {
         match tag.map(|t| (t.core_suffix(), t)) {
-            None => Ok(style == ScalarStyle::Plain),
+            None => Ok(is_plain),
             Some((Some("str"), _)) => Ok(false),
             Some((Some("int" | "bool" | "float" | "null"), _)) => Ok(true),
             Some((_, tag)) if tag.original() == "!" => Ok(false),

@@ -134,7 +134,7 @@ impl Default for AccessSettings {
     fn default() -> Self {
         Self {
             shared_resources: BTreeSet::new(),
-            protected_ports: vec![22..=22],
+            protected_ports: vec![RangeInclusive::new(22, 22)],
             protects_cluster_ports: true,
             node_replica_limit: 500,
             domain_owners: BTreeMap::new(),

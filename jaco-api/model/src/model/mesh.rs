@@ -43,7 +43,7 @@ impl FromStr for MeshKey {
             return Err(InvalidMeshKey);
         }
         let mut key = [0; 32];
-        for (byte, pair) in key.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
+        for (byte, pair) in key.iter_mut().zip(text.as_bytes().as_chunks::<2>().0) {
             let pair = std::str::from_utf8(pair).map_err(|_| InvalidMeshKey)?;
             *byte = u8::from_str_radix(pair, 16).map_err(|_| InvalidMeshKey)?;
         }

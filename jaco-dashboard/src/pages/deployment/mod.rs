@@ -10,7 +10,7 @@ use jaco_client::{
         RunStatus, ServiceName, ServiceStatus, UsageHistory, VolumeDetails, units,
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     overview::{read_exposure, render_author, render_loss, render_urls, render_version},
@@ -95,7 +95,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
 }
 
 /// Shows the state of a deployment as its clients see it, which its containers do not tell.
-pub(super) fn render_state(visit: &Visit, row: &DeploymentStatus) -> Markup {
+pub(super) fn render_state(visit: &Visit, row: &DeploymentStatus) -> Html {
     let is_failing = row.routes.iter().any(|route| {
         visit.find_problem(&ProblemSubject::from_route(&route.domain, &route.path)).is_some()
     });
@@ -112,7 +112,7 @@ pub(super) fn render_state(visit: &Visit, row: &DeploymentStatus) -> Markup {
 }
 
 /// Shows a replica with its node.
-fn render_replica(replica: &ReplicaStatus) -> Markup {
+fn render_replica(replica: &ReplicaStatus) -> Html {
     chip(replica, format!("{} on {}", shorten_replica(&replica.id), replica.node))
 }
 
@@ -126,7 +126,7 @@ impl DeploymentView<'_> {
 
     /// Says that the deployment is a preview or in maintenance mode. The reason of any other state
     /// is a problem or belongs to the rollout.
-    fn render_mode(&self) -> Markup {
+    fn render_mode(&self) -> Html {
         let row = self.row;
         let is_in_maintenance = self.visit.is_in_maintenance(&row.name);
         let is_shown = is_in_maintenance || row.state == DeploymentState::Active;
@@ -138,7 +138,7 @@ impl DeploymentView<'_> {
         }
     }
 
-    fn render_facts(&self, exposure: &Exposure) -> Markup {
+    fn render_facts(&self, exposure: &Exposure) -> Html {
         let Self { visit, row, .. } = self;
         let name = row.name.as_str();
         let deploy = self.deploy.as_ref();
@@ -180,7 +180,7 @@ impl DeploymentView<'_> {
         actions
     }
 
-    fn render_tools(&self) -> Markup {
+    fn render_tools(&self) -> Html {
         let name = self.row.name.as_str();
 
         html! {
@@ -204,7 +204,7 @@ impl DeploymentView<'_> {
         }
     }
 
-    fn render_usage(&self) -> Markup {
+    fn render_usage(&self) -> Html {
         let total = sum_services(&self.usage);
         let frame = self.frame_charts(self.row.name.as_str());
         // Only routes count requests.
@@ -221,7 +221,7 @@ impl DeploymentView<'_> {
         }
     }
 
-    fn render_runs(&self) -> Markup {
+    fn render_runs(&self) -> Html {
         if self.row.services.iter().all(|service| service.cron.is_none()) {
             return html! {};
         }
@@ -239,7 +239,7 @@ impl DeploymentView<'_> {
         }
     }
 
-    fn list_run(&self, service: &ServiceName, run: &RunStatus) -> [Markup; 5] {
+    fn list_run(&self, service: &ServiceName, run: &RunStatus) -> [Html; 5] {
         // A run that was skipped or missed has no replica.
         let name = match &run.replica {
             Some(replica) => explain_link(&replica.to_string()),

@@ -3,13 +3,13 @@
 use jaco_client::model::{
     DeploymentState, ReplicaState, ReplicaStatus, RolloutPhase, RolloutStatus, ServiceStatus,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{DeploymentView, render_replica};
 use crate::html::note;
 
 impl DeploymentView<'_> {
-    pub(super) fn render_rollout(&self) -> Markup {
+    pub(super) fn render_rollout(&self) -> Html {
         let Some(rollout) = &self.row.rollout else {
             return html! {};
         };
@@ -71,7 +71,7 @@ fn is_new(replica: &ReplicaStatus, rollout: &RolloutStatus) -> bool {
     replica.revision == rollout.to
 }
 
-fn render_side(label: &str, revision: u64, replicas: &[&ReplicaStatus]) -> Markup {
+fn render_side(label: &str, revision: u64, replicas: &[&ReplicaStatus]) -> Html {
     html! {
         div {
             small { (label) ": revision " (revision) }

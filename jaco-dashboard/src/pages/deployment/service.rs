@@ -1,7 +1,7 @@
 //! Shows each service as the way from its routes through its replicas to its volumes.
 
 use jaco_client::model::{ReplicaState, ServiceStatus, UsageSeries, units};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{DeploymentView, render_replica};
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
 };
 
 impl DeploymentView<'_> {
-    pub(super) fn render_services(&self) -> Markup {
+    pub(super) fn render_services(&self) -> Html {
         // Services with routes come first, and scheduled services last.
         let mut services = Vec::from_iter(&self.row.services);
         services.sort_by_key(|service| {
@@ -26,7 +26,7 @@ impl DeploymentView<'_> {
         }
     }
 
-    fn render_service(&self, service: &ServiceStatus) -> Markup {
+    fn render_service(&self, service: &ServiceStatus) -> Html {
         let id = format!("{}/{}", self.row.name, service.name);
         let is_job = self.is_job(service);
 
@@ -59,7 +59,7 @@ impl DeploymentView<'_> {
         }
     }
 
-    fn draw_service(&self, service: &ServiceStatus, id: &str) -> Markup {
+    fn draw_service(&self, service: &ServiceStatus, id: &str) -> Html {
         // If it has all routes, the graphs of the deployment show its traffic.
         let routes = &self.row.routes;
         let own_routes = routes.iter().filter(|route| route.service == service.name).count();
@@ -77,7 +77,7 @@ impl DeploymentView<'_> {
         service.cron.is_some() || own.any(|replica| replica.state == ReplicaState::Completed)
     }
 
-    fn render_service_tools(&self, id: &str, is_job: bool) -> Markup {
+    fn render_service_tools(&self, id: &str, is_job: bool) -> Html {
         html! {
             div.tools {
                 a.button href=(link_to("logs", id)) aria-label={ "Logs of " (id) } { "Logs" }
@@ -91,7 +91,7 @@ impl DeploymentView<'_> {
         }
     }
 
-    fn render_routes(&self, service: &ServiceStatus) -> Markup {
+    fn render_routes(&self, service: &ServiceStatus) -> Html {
         let routes = self.row.routes.iter().filter(|route| route.service == service.name);
 
         html! {
@@ -102,7 +102,7 @@ impl DeploymentView<'_> {
         }
     }
 
-    fn render_replicas(&self, service: &ServiceStatus, is_job: bool) -> Markup {
+    fn render_replicas(&self, service: &ServiceStatus, is_job: bool) -> Html {
         html! {
             div {
                 @if is_job {
@@ -115,7 +115,7 @@ impl DeploymentView<'_> {
         }
     }
 
-    fn render_volumes(&self, service: &ServiceStatus) -> Markup {
+    fn render_volumes(&self, service: &ServiceStatus) -> Html {
         let volumes = self.volumes.iter().filter(|volume| {
             let mut users = volume.users.iter();
             users.any(|user| user.deployment == self.row.name && user.service == service.name)
@@ -133,7 +133,7 @@ impl DeploymentView<'_> {
 }
 
 /// Shows the CPU and the memory that all replicas of a service use, if they were recorded.
-fn render_load(service: &ServiceStatus, series: Option<&UsageSeries>) -> Markup {
+fn render_load(service: &ServiceStatus, series: Option<&UsageSeries>) -> Html {
     let cpu = Measure::Cpu.of(series);
     if cpu.last().is_none() {
         return html! {};

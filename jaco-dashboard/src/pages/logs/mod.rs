@@ -12,7 +12,7 @@ use jaco_client::{
     model::{ReplicaId, Timestamp},
 };
 use jiff::civil::DateTime;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use self::excerpt::{Excerpt, ExcerptQuery, LineFilter, MatchedLine};
 use crate::{
@@ -94,11 +94,7 @@ pub(crate) async fn download(visit: &Visit) -> Result<Response<String>, Error> {
 }
 
 /// Shows a few lines around a time.
-pub(super) async fn render_moment(
-    visit: &Visit,
-    name: &str,
-    at: Timestamp,
-) -> Result<Markup, Error> {
+pub(super) async fn render_moment(visit: &Visit, name: &str, at: Timestamp) -> Result<Html, Error> {
     let query = ExcerptQuery {
         name,
         filter: LineFilter::default(),
@@ -143,7 +139,7 @@ fn read_moment(visit: &Visit) -> Result<Option<Timestamp>, Error> {
     }
 }
 
-fn render_form(visit: &Visit, status: &StatusView, name: &str) -> Markup {
+fn render_form(visit: &Visit, status: &StatusView, name: &str) -> Html {
     let moment = read_moment(visit).ok().flatten().map(|at| visit.format_time(at, "%FT%T"));
 
     html! {
@@ -162,7 +158,7 @@ fn render_form(visit: &Visit, status: &StatusView, name: &str) -> Markup {
     }
 }
 
-fn render_paging(visit: &Visit, query: &ExcerptQuery<'_>, excerpt: &Excerpt) -> Markup {
+fn render_paging(visit: &Visit, query: &ExcerptQuery<'_>, excerpt: &Excerpt) -> Html {
     let jump = |at: Timestamp| visit.link_with("at", &at.0.to_string());
     let first = excerpt.lines.front().filter(|_| excerpt.lacks_earlier_lines);
     let earlier = first.map_or(query.since, |line| line.source.at);
@@ -201,7 +197,7 @@ fn list_sources(status: &StatusView, chosen: &str) -> Vec<String> {
 }
 
 /// Shows lines, each with an id by which the script recognises it in the next update.
-fn render_lines(visit: &Visit, excerpt: &Excerpt, moment: Option<Timestamp>) -> Markup {
+fn render_lines(visit: &Visit, excerpt: &Excerpt, moment: Option<Timestamp>) -> Html {
     // A replica may write several lines in one millisecond.
     let mut counts = BTreeMap::<_, u32>::new();
 

@@ -4,7 +4,7 @@ use jaco_client::{
     LastDeploy,
     model::{DeploymentName, DeploymentState, DeploymentStatus, ExpectedLoss, Exposure, units},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::Overview;
 use crate::{
@@ -14,7 +14,7 @@ use crate::{
 };
 
 impl Overview<'_> {
-    pub(super) fn render_applications(&self) -> Markup {
+    pub(super) fn render_applications(&self) -> Html {
         // Deployments that need attention come first.
         let mut rows = Vec::from_iter(self.status.deployments());
         rows.sort_by_key(|row| {
@@ -29,7 +29,7 @@ impl Overview<'_> {
         html! { h2 { "Applications" } (list) }
     }
 
-    fn list_application(&self, row: &DeploymentStatus) -> [Markup; 6] {
+    fn list_application(&self, row: &DeploymentStatus) -> [Html; 6] {
         // The runs of a scheduled service come and go.
         let services = || row.services.iter().filter(|service| service.cron.is_none());
         let running: u32 = services().map(|service| service.running).sum();
@@ -55,7 +55,7 @@ impl Overview<'_> {
     }
 }
 
-pub(in crate::pages) fn render_urls(row: &DeploymentStatus) -> Markup {
+pub(in crate::pages) fn render_urls(row: &DeploymentStatus) -> Html {
     let main = row
         .routes
         .iter()
@@ -70,7 +70,7 @@ pub(in crate::pages) fn render_urls(row: &DeploymentStatus) -> Markup {
 pub(in crate::pages) fn render_version(
     row: &DeploymentStatus,
     deploy: Option<&LastDeploy>,
-) -> Markup {
+) -> Html {
     let routed = row
         .services
         .iter()
@@ -87,7 +87,7 @@ pub(in crate::pages) fn render_author(
     visit: &Visit,
     row: &DeploymentStatus,
     deploy: Option<&LastDeploy>,
-) -> Markup {
+) -> Html {
     html! {
         (time(visit.now, deploy.map_or(row.updated_at, |deploy| deploy.at)))
         @if let Some(deploy) = deploy { small { "by " (deploy.author) } }
@@ -99,7 +99,7 @@ pub(in crate::pages) fn render_loss(
     visit: &Visit,
     exposure: &Exposure,
     name: &DeploymentName,
-) -> Markup {
+) -> Html {
     let volumes = || exposure.volumes.iter().filter(|exposed| exposed.volume.deployment == *name);
     let count = |loss| volumes().filter(|exposed| exposed.if_node_lost == loss).count();
     let unprotected = count(ExpectedLoss::Everything);

@@ -9,7 +9,7 @@ use jaco_client::{
         VolumeState, units,
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::Overview;
 use crate::{
@@ -32,7 +32,7 @@ pub(super) fn is_silent(row: &NodeSummary) -> bool {
 }
 
 impl Overview<'_> {
-    pub(super) fn render_map(&self) -> Markup {
+    pub(super) fn render_map(&self) -> Html {
         let mut by_node = BTreeMap::<&NodeName, Vec<_>>::new();
         for replica in self.status.replicas().filter(|replica| !has_ended(replica)) {
             by_node.entry(&replica.node).or_default().push(replica);
@@ -68,7 +68,7 @@ impl Overview<'_> {
         row: &NodeSummary,
         mut replicas: Vec<&ReplicaStatus>,
         is_dense: bool,
-    ) -> Markup {
+    ) -> Html {
         let name = &row.node.name;
         let floating = self
             .edge
@@ -105,7 +105,7 @@ impl Overview<'_> {
         }
     }
 
-    fn render_square(&self, replica: &ReplicaStatus, is_dense: bool) -> Markup {
+    fn render_square(&self, replica: &ReplicaStatus, is_dense: bool) -> Html {
         let id = &replica.id;
         // The colour is the deployment's, so the shape shows the state.
         let shape = match (replica.state, replica.state.tone()) {
@@ -126,7 +126,7 @@ impl Overview<'_> {
         }
     }
 
-    fn render_data(&self, node: &NodeName, is_dense: bool) -> Markup {
+    fn render_data(&self, node: &NodeName, is_dense: bool) -> Html {
         let is_standing =
             |copy: &&VolumeCopy| copy.role == CopyRole::Standing && copy.node == *node;
         html! {
@@ -144,7 +144,7 @@ impl Overview<'_> {
         volume: &VolumeDetails,
         copy: Option<&VolumeCopy>,
         is_dense: bool,
-    ) -> Markup {
+    ) -> Html {
         let deployment = &volume.summary.deployment;
         let (remark, is_failing) = match copy {
             Some(VolumeCopy { error: Some(_), .. }) => ("copy failed".to_owned(), true),

@@ -13,7 +13,7 @@ use jaco_client::{
         DeploymentName, DeploymentUpdates, EdgeStatus, Exposure, UsageHistory, VolumeDetails, units,
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(super) use self::applications::{render_author, render_loss, render_urls, render_version};
 use super::{edge::render_addresses, repos::render_commits};
@@ -133,7 +133,7 @@ impl<'a> Overview<'a> {
     }
 
     /// Says in one line how the cluster is.
-    fn render_verdict(&self) -> Markup {
+    fn render_verdict(&self) -> Html {
         let visit = self.visit;
         let (count, tone) = count_trouble(visit);
         let worst = visit.list_problems().find(|problem| problem.recovered_at.is_none());

@@ -6,7 +6,7 @@ use jaco_client::model::{
     ClusterProblem, DeploymentStatus, Hidden, ProblemSubject, RouteDefinition, Timestamp,
     UsageHistory, UsagePoint, UsageSeries,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::Overview;
 use crate::{
@@ -61,7 +61,7 @@ impl Overview<'_> {
         (worst.0[0].state.rate().0 == Tone::Bad).then(|| worst.name().to_owned())
     }
 
-    pub(super) fn render_sites(&self) -> Markup {
+    pub(super) fn render_sites(&self) -> Html {
         let sites = self.list_sites();
         let wants_all = self.visit.fields.text("sites") == "all";
         let limit = if wants_all { sites.len() } else { MAX_SHOWN_SITES };
@@ -82,7 +82,7 @@ impl Overview<'_> {
         }
     }
 
-    fn render_site(&self, site: &SiteTile<'_>) -> Markup {
+    fn render_site(&self, site: &SiteTile<'_>) -> Html {
         let worst = &site.0[0];
         let (tone, label) = worst.state.rate();
         let recent = site.add_up(&self.last_minute).mean();

@@ -4,13 +4,12 @@ mod rings;
 
 use std::{
     collections::BTreeMap,
-    fs,
-    io::{self, BufWriter},
+    fs, io,
     path::{Path, PathBuf},
     sync::Mutex,
 };
 
-use jaco_durable::{Draft, create_private_directory, directory_of};
+use jaco_durable::{create_private_directory, directory_of};
 use jaco_model::{
     model::{Timestamp, UsageHistory, UsagePoint},
     pb,
@@ -21,7 +20,6 @@ use self::rings::UsageRings;
 
 /// The version of the format, which is the extension of the file.
 const FORMAT: &str = "1";
-const WRITE_BUFFER_BYTES: usize = 64 << 10;
 
 /// The time series of one node.
 #[derive(Debug)]
@@ -81,10 +79,7 @@ impl UsageStore {
 
     fn write_file(&self) -> io::Result<()> {
         create_private_directory(directory_of(&self.file))?;
-        let draft = Draft::create(&self.file, 0o644)?;
-        let mut buffer = BufWriter::with_capacity(WRITE_BUFFER_BYTES, draft);
-        postcard::to_io(&*self.rings.lock_anyway(), &mut buffer).map_err(io::Error::other)?;
-        buffer.into_inner()?.publish()?;
-        Ok(())
+        let bytes = postcard::to_vec(&*self.rings.lock_anyway()).map_err(io::Error::other)?;
+        jaco_durable::write_file(&self.file, 0o644, &bytes)
     }
 }

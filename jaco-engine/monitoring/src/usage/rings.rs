@@ -238,6 +238,6 @@ mod tests {
 
         let ring = |step: u32| vec![(step, 1_u16, [2.0_f32; 7])];
         let released = BTreeMap::from([("", [ring(240), ring(12), ring(1)])]);
-        assert_eq!(postcard::to_stdvec(&rings).unwrap(), postcard::to_stdvec(&released).unwrap());
+        assert_eq!(postcard::to_vec(&rings).unwrap(), postcard::to_vec(&released).unwrap());
     }
 }

@@ -76,7 +76,9 @@ fn describe_storage_fault(fault: &StorageError) -> String {
 pub enum FormatError {
     /// The bytes do not have the expected format.
     #[error("malformed bytes")]
-    Malformed(#[source] postcard::Error),
+    Malformed(
+        #[source] postcard::DeserializerError<postcard::UnexpectedEnd, std::convert::Infallible>,
+    ),
     /// Some voters are not members.
     #[error("the member list does not contain every voter")]
     Members,

@@ -142,9 +142,7 @@ impl TryFrom<Frame> for SnapshotMeta {
 }
 
 pub(super) fn write<T: Serialize>(value: &T) -> Bytes {
-    postcard::to_stdvec(value)
-        .expect("numbers, names and bytes always serialise into memory")
-        .into()
+    postcard::to_vec(value).expect("numbers, names and bytes always serialise into memory").into()
 }
 pub(super) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, FormatError> {
     postcard::from_bytes(bytes).map_err(FormatError::Malformed)

@@ -13,7 +13,7 @@ use openraft::{
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable},
     network::{RPCOption, RPCTypes, v2::RaftNetworkV2},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
@@ -25,7 +25,7 @@ use super::{
     status::RaftStatus,
     transport::{PeerReply, PeerRequest, PeerTransport, TransportError},
     types::{C, Member, Peer, Snapshot, Vote},
-    wire::{RaftMessage, SnapshotHeader, decode, encode},
+    wire::{RaftMessage, SnapshotHeader, WireAppendResponse, WireVoteRequest, decode, encode},
 };
 
 /// Creates openraft's connections to members.
@@ -124,7 +124,7 @@ impl PeerConnection {
                 decode(&bytes).map_err(|error| NetworkError::new(&error).into())
             }
             Ok(PeerReply::Applied { .. } | PeerReply::ReadIndex(_) | PeerReply::Told(_)) => {
-                Err(NetworkError::from_string("the response does not match the request").into())
+                Err(refuse_mismatch())
             }
             Err(TransportError::TimedOut { after, .. }) => Err(Timeout {
                 action,
@@ -138,6 +138,10 @@ impl PeerConnection {
     }
 }
 
+fn refuse_mismatch() -> RPCError<C> {
+    NetworkError::from_string("the response does not match the request").into()
+}
+
 impl RaftNetworkV2<C> for PeerConnection {
     type SnapshotData = Bytes;
 
@@ -145,9 +149,13 @@ impl RaftNetworkV2<C> for PeerConnection {
         &mut self,
         rpc: AppendEntriesRequest<C>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
+    ) -> Result<AppendResult<C>, RPCError<C>> {
+        let previous = rpc.prev_log_id;
+        let last = rpc.entries.last().map(|entry| entry.log_id).or(previous);
         let request = PeerRequest::AppendEntries(encode(rpc));
-        self.ask(RPCTypes::AppendEntries, request, option.hard_ttl()).await
+        let response: WireAppendResponse =
+            self.ask(RPCTypes::AppendEntries, request, option.hard_ttl()).await?;
+        response.into_result(previous, last).ok_or_else(refuse_mismatch)
     }
 
     async fn vote(
@@ -155,7 +163,8 @@ impl RaftNetworkV2<C> for PeerConnection {
         rpc: VoteRequest<C>,
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.ask(RPCTypes::Vote, PeerRequest::Vote(encode(rpc)), option.hard_ttl()).await
+        let request = PeerRequest::Vote(encode(WireVoteRequest::from(rpc)));
+        self.ask(RPCTypes::Vote, request, option.hard_ttl()).await
     }
 
     async fn pre_vote(
@@ -163,7 +172,8 @@ impl RaftNetworkV2<C> for PeerConnection {
         rpc: VoteRequest<C>,
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.ask(RPCTypes::Vote, PeerRequest::PreVote(encode(rpc)), option.hard_ttl()).await
+        let request = PeerRequest::PreVote(encode(WireVoteRequest::from(rpc)));
+        self.ask(RPCTypes::Vote, request, option.hard_ttl()).await
     }
 
     async fn full_snapshot(

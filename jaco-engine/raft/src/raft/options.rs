@@ -55,7 +55,7 @@ impl RaftTiming {
             enable_pre_vote: Some(true),
             // The committed index is not flushed with every entry, so only an election confirms it.
             enable_leader_restore: Some(false),
-            backoff: "50ms 100ms 200ms ...500ms".to_owned(),
+            backoff: Some("50ms 100ms 200ms ...500ms".to_owned()),
             ..Config::default()
         }
         .validate()

@@ -9,6 +9,7 @@ use jaco_model::{
     pb,
 };
 use jaco_state::command;
+use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::watch;
 
 use super::{
@@ -16,7 +17,7 @@ use super::{
     status::RaftStatus,
     transport::{PeerReply, PeerRequest},
     types::Snapshot,
-    wire::{self, RaftMessage, SnapshotHeader},
+    wire::{self, RaftMessage, SnapshotHeader, WireAppendResponse, WireVoteRequest},
     writer::RaftLogWriter,
 };
 use crate::{submit::Failed, watch::StateWatch};
@@ -152,13 +153,17 @@ impl PeerService {
         request: PeerRequest,
     ) -> Result<PeerReply, ApiError> {
         let raft = &self.raft;
+        let decode_vote = |bytes: &[u8]| {
+            let own = raft.metrics().borrow_watched().vote;
+            decode::<WireVoteRequest>(bytes).map(|wire| wire.into_request(own))
+        };
         match request {
             PeerRequest::AppendEntries(bytes) => {
                 self.writer.network.contacts.record_leader(caller);
-                answer(raft.append_entries(decode(&bytes)?).await)
+                answer(raft.append_entries(decode(&bytes)?).await.map(WireAppendResponse::from))
             }
-            PeerRequest::Vote(bytes) => answer(raft.vote(decode(&bytes)?).await),
-            PeerRequest::PreVote(bytes) => answer(raft.pre_vote(decode(&bytes)?).await),
+            PeerRequest::Vote(bytes) => answer(raft.vote(decode_vote(&bytes)?).await),
+            PeerRequest::PreVote(bytes) => answer(raft.pre_vote(decode_vote(&bytes)?).await),
             PeerRequest::TransferLeader(bytes) => {
                 answer(raft.handle_transfer_leader(decode(&bytes)?).await)
             }

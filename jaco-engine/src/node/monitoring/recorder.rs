@@ -46,7 +46,7 @@ impl NodeMonitoring {
         let _guard = RecordingGuard(Arc::clone(&self));
         let mut sampler = UsageSampler::new(membership.id, Arc::clone(&runtime), ingress);
 
-        for round in 1_u32.. {
+        for round in 1..=u32::MAX {
             sleep(delay_until_sample(clock.now())).await;
             let state = membership.state.newest();
             let now = clock.now();

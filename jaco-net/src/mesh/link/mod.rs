@@ -5,11 +5,11 @@
 //! through the mesh interface that another program added.
 
 mod path;
+mod query;
 mod watch;
 
 use std::collections::BTreeSet;
 
-use futures::{StreamExt as _, TryStreamExt as _};
 use ipnet::IpNet;
 use rtnetlink::{
     Handle, LinkUnspec, RouteMessageBuilder,
@@ -68,18 +68,16 @@ impl Links {
     }
 
     pub(crate) async fn find(&self, name: &str) -> Result<Option<Link>, NetError> {
-        let found = self.0.link().get().match_name(name).execute().try_next().await;
-        found_link(found)
+        found_link(self.get_link(LinkUnspec::new_with_name(name).build()).await)
     }
 
     /// Lists all interfaces.
     pub(crate) async fn all(&self) -> Result<Vec<LinkMessage>, NetError> {
-        let all = self.0.link().get().execute().try_collect().await;
-        all.map_err(|error| unreadable("interfaces", error))
+        self.dump_links().await.map_err(|error| unreadable("interfaces", error))
     }
 
     pub(crate) async fn find_by_index(&self, index: u32) -> Result<Option<Link>, NetError> {
-        found_link(self.0.link().get().match_index(index).execute().try_next().await)
+        found_link(self.get_link(LinkUnspec::new_with_ifindex(index).build()).await)
     }
 
     /// Creates a WireGuard interface. The kernel loads its module if necessary.
@@ -91,7 +89,7 @@ impl Links {
 
     /// Deletes an interface. A missing interface is not an error.
     pub(crate) async fn delete(&self, index: u32) -> Result<(), NetError> {
-        ignore_errors(self.0.link().del(index).execute().await, &[ENODEV], "interface")
+        ignore_errors(self.0.link().del_ifindex(index).execute().await, &[ENODEV], "interface")
     }
 
     /// Deletes an interface that an earlier mesh device may have left under this name. Refuses any other interface.
@@ -116,14 +114,14 @@ impl Links {
     /// Sets the MTU, state and addresses of `config`.
     pub(super) async fn configure(&self, link: &Link, config: &MeshConfig) -> Result<(), NetError> {
         if link.mtu != config.mtu || !link.up {
-            let desired = LinkUnspec::new_with_index(link.index).mtu(config.mtu).up().build();
+            let desired = LinkUnspec::new_with_ifindex(link.index).mtu(config.mtu).up().build();
             self.0.link().set(desired).execute().await.map_err(refused("interface"))?;
         }
         let held = self.address_messages(link.index).await?;
         let have: BTreeSet<IpNet> = held.iter().filter_map(address_of).collect();
         // New addresses come first: the kernel deletes all routes of a family with its last address.
         for address in config.addresses.difference(&have) {
-            let add = self.0.address().add(link.index, address.addr(), address.prefix_len());
+            let add = self.0.address().add_ip(link.index, address.addr(), address.prefix_len());
             ignore_existing(add.execute().await, "address")?;
         }
         for message in held {
@@ -141,10 +139,9 @@ impl Links {
     }
 
     async fn address_messages(&self, index: u32) -> Result<Vec<AddressMessage>, NetError> {
-        let mut get = self.0.address().get().set_link_index_filter(index);
-        get.message_mut().header.index = index;
-        let held = get.execute().try_collect().await;
-        held.or_else(|error| match errno(&error) {
+        let mut question = AddressMessage::default();
+        question.header.index = index;
+        self.dump_addresses(question).await.or_else(|error| match errno(&error) {
             Some(ENODEV) => Ok(Vec::new()),
             _ => Err(unreadable("addresses", error)),
         })
@@ -184,16 +181,11 @@ impl Links {
             question.header.table = RouteHeader::RT_TABLE_MAIN;
             question.header.protocol = ROUTE_PROTOCOL;
             question.attributes.push(RouteAttribute::Oif(index));
-            let mut answers = self.0.route().get(question).execute();
-            while let Some(answer) = answers.next().await {
-                let answer = match answer {
-                    // The interface, the address family or its routes do not exist.
-                    Err(error) if errno(&error).is_some_and(|n| EMPTY_LIST_ERRNOS.contains(&n)) => {
-                        break;
-                    }
-                    answer => answer.map_err(|error| unreadable("routes", error))?,
-                };
-                all.extend(route_of(&answer, index));
+            match self.dump_routes(question).await {
+                Ok(routes) => all.extend(routes.iter().filter_map(|route| route_of(route, index))),
+                // The interface, the address family or its routes do not exist.
+                Err(error) if errno(&error).is_some_and(|n| EMPTY_LIST_ERRNOS.contains(&n)) => {}
+                Err(error) => return Err(unreadable("routes", error)),
             }
         }
         Ok(all)
@@ -207,13 +199,13 @@ pub(super) fn destinations(config: &MeshConfig) -> BTreeSet<IpNet> {
 
 fn build_route(index: u32, prefix: IpNet) -> RouteMessage {
     match prefix {
-        IpNet::V4(v4) => RouteMessageBuilder::<std::net::Ipv4Addr>::new()
+        IpNet::V4(v4) => RouteMessageBuilder::<std::net::Ipv4Addr>::new_static()
             .destination_prefix(v4.addr(), v4.prefix_len())
             .output_interface(index)
             .protocol(ROUTE_PROTOCOL)
             .scope(RouteScope::Link)
             .build(),
-        IpNet::V6(v6) => RouteMessageBuilder::<std::net::Ipv6Addr>::new()
+        IpNet::V6(v6) => RouteMessageBuilder::<std::net::Ipv6Addr>::new_static()
             .destination_prefix(v6.addr(), v6.prefix_len())
             .output_interface(index)
             .protocol(ROUTE_PROTOCOL)

@@ -45,7 +45,8 @@ impl Links {
         &self,
         address: IpAddr,
     ) -> Result<Option<(RouteMessage, u32)>, NetError> {
-        let mut asked = self.0.route().get(build_route_query(address)).execute();
+        let lookup = self.0.route().lookup(build_route_query(address));
+        let mut asked = lookup.map_err(|error| unreadable("route", error))?.execute();
         let route = match asked.try_next().await {
             Ok(Some(route)) => route,
             Ok(None) => return Ok(None),
@@ -63,18 +64,14 @@ impl Links {
 }
 
 fn build_route_query(endpoint: IpAddr) -> RouteMessage {
-    let mut query = match endpoint {
+    match endpoint {
         IpAddr::V4(v4) => {
             RouteMessageBuilder::<std::net::Ipv4Addr>::new().destination_prefix(v4, 32).build()
         }
         IpAddr::V6(v6) => {
             RouteMessageBuilder::<std::net::Ipv6Addr>::new().destination_prefix(v6, 128).build()
         }
-    };
-    // With strict checking, the kernel refuses a request in which these fields are set.
-    let header = &mut query.header;
-    (header.table, header.protocol, header.scope, header.kind) = Default::default();
-    query
+    }
 }
 
 /// Returns the MTU of the route, configured or learned.

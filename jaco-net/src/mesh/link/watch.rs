@@ -11,21 +11,21 @@ use std::{
     time::Duration,
 };
 
-use futures::{StreamExt as _, channel::mpsc::UnboundedReceiver};
+use futures::StreamExt as _;
 use jaco_model::sync::LockExt as _;
 use rtnetlink::{
     MulticastGroup,
-    packet_core::{NetlinkMessage, NetlinkPayload},
+    packet_core::NetlinkPayload,
     packet_route::{
         RouteNetlinkMessage,
         link::{LinkAttribute, LinkMessage},
         route::RouteAttribute,
     },
-    sys::SocketAddr,
+    proto::NetlinkUnsolicitedStream,
 };
 use tokio::{sync::watch, task::JoinHandle};
 
-use super::Links;
+use super::{Links, unreadable};
 use crate::NetError;
 
 /// The notifications about interfaces, their addresses and their routes.
@@ -102,10 +102,8 @@ impl Drop for Watcher {
 /// A subscription to notifications, and a connection for requests.
 struct Announcements {
     links: Links,
-    messages: Messages,
+    messages: NetlinkUnsolicitedStream<RouteNetlinkMessage>,
 }
-
-type Messages = UnboundedReceiver<(NetlinkMessage<RouteNetlinkMessage>, SocketAddr)>;
 
 impl Announcements {
     fn open() -> io::Result<Self> {
@@ -124,10 +122,14 @@ impl Announcements {
         for link in self.links.all().await? {
             watched.update(&RouteNetlinkMessage::NewLink(link));
         }
-        while let Some((message, _)) = self.messages.next().await {
-            let NetlinkPayload::InnerMessage(message) = message.payload else { continue };
-            if watched.update(&message) {
-                notify(changed);
+        while let Some(received) = self.messages.next().await {
+            let received = received.map_err(rtnetlink::Error::NetlinkProtoError);
+            let (message, _) = received.map_err(|error| unreadable("interfaces", error))?;
+            match message.payload {
+                NetlinkPayload::InnerMessage(inner) if watched.update(&inner) => notify(changed),
+                // The indexes may be stale now, and only a new subscription lists them again.
+                NetlinkPayload::Overrun(_) => break,
+                _ => {}
             }
         }
         Ok(())

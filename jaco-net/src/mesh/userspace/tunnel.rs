@@ -54,7 +54,7 @@ impl Tunnel {
         let device = DeviceBuilder::new()
             .with_udp(UdpPort::new(failure.clone(), guard))
             .with_ip_pair(writer, reader)
-            .with_private_key(key.secret())
+            .with_private_key(x25519_secret(key))
             .with_listen_port(config.listen_port)
             .build()
             .await
@@ -88,7 +88,7 @@ impl Tunnel {
         let port = config.listen_port;
         // The key comes before the peers, because a new peer copies it.
         let written = self.device.write(async |device| {
-            device.set_private_key(key.secret()).await;
+            device.set_private_key(x25519_secret(key)).await;
             device.set_listen_port(port);
             for change in &changes {
                 match change {
@@ -134,6 +134,11 @@ fn refused(source: gotatun::device::Error) -> NetError {
 /// Converts an MTU. Interfaces of this kind are limited to the largest IP packet.
 fn mtu_to_u16(mtu: u32) -> u16 {
     mtu.try_into().unwrap_or(u16::MAX)
+}
+
+/// Returns the key in the type of the protocol's library, which wipes it when dropped.
+fn x25519_secret(key: &PrivateKey) -> x25519::StaticSecret {
+    x25519::StaticSecret::from(*key.expose())
 }
 
 fn x25519_key(key: MeshKey) -> x25519::PublicKey {

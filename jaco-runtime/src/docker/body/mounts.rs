@@ -127,7 +127,7 @@ fn mount(mount: &Mount) -> EngineMount {
             };
             EngineMount {
                 typ: Some(MountType::VOLUME),
-                source: Some(name.clone()).filter(|_| !own),
+                source: (!own).then(|| name.clone()),
                 volume_options: Some(options),
                 ..common
             }

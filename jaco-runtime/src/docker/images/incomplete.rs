@@ -6,7 +6,8 @@
 use bollard::{
     models::{ContainerConfig, ContainerCreateBody, HostConfig, ImageInspect},
     query_parameters::{
-        CreateContainerOptions, InspectContainerOptions, RemoveContainerOptionsBuilder,
+        CreateContainerOptions, InspectContainerOptions, InspectImageOptions,
+        RemoveContainerOptionsBuilder,
     },
 };
 use serde_json::{Map, Value};
@@ -26,7 +27,8 @@ impl DockerRuntime {
     pub(super) async fn inspect_leniently(&self, name: &str) -> Result<ImageInspect, RuntimeError> {
         let client = self.client().await?;
         let operation = "image";
-        match client.inspect_image(name).await.engine(self, operation) {
+        match client.inspect_image(name, None::<InspectImageOptions>).await.engine(self, operation)
+        {
             Err(RuntimeError::NotUnderstood { .. }) => {}
             described => return described,
         }

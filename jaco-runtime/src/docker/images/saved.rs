@@ -4,7 +4,10 @@ use std::sync::{Arc, Mutex};
 
 use bollard::{
     models::ImageInspect,
-    query_parameters::{ImportImageOptionsBuilder, ListImagesOptions, TagImageOptionsBuilder},
+    query_parameters::{
+        ExportImageOptions, ImportImageOptionsBuilder, InspectImageOptions, ListImagesOptions,
+        TagImageOptionsBuilder,
+    },
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use jaco_model::{
@@ -62,7 +65,7 @@ impl DockerRuntime {
         let listed = client.list_images(None::<ListImagesOptions>).await.engine(self, "images")?;
         let requests = listed.into_iter().map(|image| {
             let client = client.clone();
-            async move { client.inspect_image(&image.id).await }
+            async move { client.inspect_image(&image.id, None::<InspectImageOptions>).await }
         });
         let requests: Vec<_> = requests.collect();
         let found: Vec<_> =
@@ -93,7 +96,7 @@ impl DockerRuntime {
             });
         }
         let runtime = self.clone();
-        let pieces = client.export_image(&name);
+        let pieces = client.export_image(&name, None::<ExportImageOptions>);
         Ok(pieces.map_err(move |e| error::from(e, &runtime, "save an image")).boxed())
     }
 

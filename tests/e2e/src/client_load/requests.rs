@@ -27,7 +27,7 @@ pub(super) fn run_client(shared: &SharedState, node: SocketAddr, each: Duration)
                 }
             };
             let (stream, kept, answer) = ask(stream, shared, number % 2 == 1)?;
-            connection = Some(stream).filter(|_| kept);
+            connection = kept.then_some(stream);
             Ok(answer)
         };
         match ask() {

@@ -40,7 +40,7 @@ impl LaterVersion {
     /// yet.
     fn publish(node: &mut Node, directory: PathBuf) -> Outcome<Self> {
         let installed = install(node, &directory)?;
-        let key = KeyPair::generate_unencrypted_keypair().unwrap();
+        let key = KeyPair::generate_unencrypted_keypair(minisign::KeyAlgorithm::Ed25519).unwrap();
         // The node trusts the keys beside its configuration.
         let public_key = key.pk.to_box().unwrap().to_string();
         fs::write(node.directory().join("release-keys.pub"), public_key)?;

@@ -132,10 +132,10 @@ impl TimeReader<'_> {
                 instant.map_err(|_| InvalidTime::Ambiguous(parts[0].to_owned()))?
             }
             None if is_word && self.day_edge == DayEdge::End => {
-                let end = date.to_zoned(zone).and_then(|start| start.end_of_day());
+                let end = date.to_zoned_datetime(zone).and_then(|start| start.end_of_day());
                 end.map_err(|_| invalid())?.timestamp()
             }
-            None => date.to_zoned(zone).map_err(|_| invalid())?.timestamp(),
+            None => date.to_zoned_datetime(zone).map_err(|_| invalid())?.timestamp(),
         };
 
         // Nothing is older than 1970.

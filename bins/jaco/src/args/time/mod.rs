@@ -84,7 +84,7 @@ pub fn read_backup_choice(text: &str, out: &Output) -> Result<BackupChoice, Erro
 fn report(option: &str, time: TypedTime, zone: &TimeZone, out: &Output) {
     let TypedTime { instant, form } = time;
     let local = jiff::Timestamp::from_millisecond(instant.0.try_into().unwrap_or(i64::MAX))
-        .map(|instant| instant.to_zoned(zone.clone()));
+        .map(|instant| instant.to_zoned_datetime(zone.clone()));
     let Some(local) = local.ok().filter(|local| !local.offset().is_zero()) else {
         return out.say(&format!("{option} means {instant}"));
     };

@@ -208,7 +208,8 @@ impl TestHost {
             killed: Notify::new(),
         };
         host.start();
-        let key = minisign::KeyPair::generate_unencrypted_keypair().unwrap();
+        let key = minisign::KeyPair::generate_unencrypted_keypair(minisign::KeyAlgorithm::Ed25519)
+            .unwrap();
         fs::write(dir.path().join("keys"), key.pk.to_box().unwrap().to_string()).unwrap();
         let test = Self { dir, host, answer_timeout: Duration::from_secs(10), key };
         test.release(new);

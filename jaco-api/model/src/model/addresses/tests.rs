@@ -58,7 +58,7 @@ fn the_lowest_block_lies_whole_in_what_is_free() {
     assert_eq!(lowest(&["10.0.0.0/16"]), Some(net("10.0.0.0/24")));
     assert_eq!(lowest(&["10.0.1.0/25", "10.0.2.0/26", "10.0.4.0/23"]), Some(net("10.0.4.0/24")));
     assert_eq!(
-        pool.lowest_in([*range("10.0.1.128/25").start()..=*range("10.0.2.0/24").end()]),
+        pool.lowest_in(Some(*range("10.0.1.128/25").start()..=*range("10.0.2.0/24").end())),
         Some(net("10.0.2.0/24"))
     );
     assert_eq!(lowest(&["10.0.255.0/25"]), None);

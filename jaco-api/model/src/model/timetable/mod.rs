@@ -10,7 +10,7 @@ use croner::{
     parser::{CronParser, Seconds, Year},
 };
 use jiff::{
-    Timestamp as Instant, Zoned,
+    Timestamp as Instant, ZonedDateTime,
     tz::{TimeZone, TimeZoneDatabase},
 };
 
@@ -75,13 +75,13 @@ impl Timetable {
     }
 
     /// Converts a time to the time zone, in whole seconds.
-    fn zoned(&self, time: Timestamp) -> Option<Zoned> {
+    fn zoned(&self, time: Timestamp) -> Option<ZonedDateTime> {
         let second = i64::try_from(time.0 / 1000).ok()?;
-        Some(Instant::from_second(second).ok()?.to_zoned(self.zone.clone()))
+        Some(Instant::from_second(second).ok()?.to_zoned_datetime(self.zone.clone()))
     }
 }
 
-fn timestamp(time: &Zoned) -> Option<Timestamp> {
+fn timestamp(time: &ZonedDateTime) -> Option<Timestamp> {
     u64::try_from(time.timestamp().as_millisecond()).ok().map(Timestamp)
 }
 

@@ -55,7 +55,7 @@ impl BackupRetention {
             newest.dedup_by_key(|backup| {
                 let time = jiff::Timestamp::from_millisecond(backup.taken_at.0.cast_signed())
                     .unwrap_or_default();
-                time.to_zoned(TimeZone::UTC).strftime(period).to_string()
+                time.to_zoned_datetime(TimeZone::UTC).strftime(period).to_string()
             });
             kept.extend(newest.into_iter().take(count as usize));
         }

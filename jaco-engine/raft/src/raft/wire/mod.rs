@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -74,27 +74,43 @@ pub(super) enum WireAppendResponse {
     HigherVote(Ballot),
 }
 
-impl RaftMessage for AppendEntriesResponse<C> {
-    type Wire = WireAppendResponse;
+impl WireAppendResponse {
+    /// Returns the result of a request whose entries follow `previous`, and end with `last`.
+    pub(super) fn into_result(
+        self,
+        previous: Option<LogId>,
+        last: Option<LogId>,
+    ) -> Option<AppendResult<C>> {
+        Some(match self {
+            Self::Success => Ok(last),
+            Self::PartialSuccess(accepted) => Ok(accepted.map(LogId::from)),
+            // Nothing conflicts with the beginning of the log.
+            Self::Conflict => Err(AppendError::Conflict { log_id: previous?, hint: None }),
+            Self::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
+        })
+    }
+}
 
-    fn into_wire(self) -> Self::Wire {
-        match self {
-            Self::Success => WireAppendResponse::Success,
-            Self::PartialSuccess(last) => {
-                WireAppendResponse::PartialSuccess(last.map(Position::from))
-            }
-            Self::Conflict => WireAppendResponse::Conflict,
-            Self::HigherVote(vote) => WireAppendResponse::HigherVote(vote.into()),
+impl From<AppendResult<C>> for WireAppendResponse {
+    fn from(result: AppendResult<C>) -> Self {
+        match result {
+            // A follower accepts all entries of a request, or none.
+            Ok(_) => Self::Success,
+            Err(AppendError::Conflict { log_id: _, hint: _ }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote.into()),
         }
     }
+}
 
-    fn from_wire(wire: Self::Wire) -> Result<Self, FormatError> {
-        Ok(match wire {
-            WireAppendResponse::Success => Self::Success,
-            WireAppendResponse::PartialSuccess(last) => Self::PartialSuccess(last.map(LogId::from)),
-            WireAppendResponse::Conflict => Self::Conflict,
-            WireAppendResponse::HigherVote(vote) => Self::HigherVote(vote.into()),
-        })
+impl RaftMessage for WireAppendResponse {
+    type Wire = Self;
+
+    fn into_wire(self) -> Self {
+        self
+    }
+
+    fn from_wire(wire: Self) -> Result<Self, FormatError> {
+        Ok(wire)
     }
 }
 
@@ -105,24 +121,40 @@ pub(super) struct WireVoteRequest {
     is_leadership_transfer: bool,
 }
 
-impl RaftMessage for VoteRequest<C> {
-    type Wire = WireVoteRequest;
-
-    fn into_wire(self) -> Self::Wire {
-        let Self { vote, last_log_id, leadership_transfer } = self;
-        WireVoteRequest {
-            vote: vote.into(),
-            last: last_log_id.map(Position::from),
-            is_leadership_transfer: leadership_transfer,
+impl WireVoteRequest {
+    /// Returns the request for a voter with this vote. Its leader has authorised a transfer if the
+    /// candidate asks for the very next term.
+    pub(super) fn into_request(self, own: Vote) -> VoteRequest<C> {
+        let vote = Vote::from(self.vote);
+        let is_next = vote.leader_id.term.checked_sub(1) == Some(own.leader_id.term);
+        VoteRequest {
+            vote,
+            last_log_id: self.last.map(LogId::from),
+            leadership_transfer_from: (self.is_leadership_transfer && is_next).then_some(own),
         }
     }
+}
 
-    fn from_wire(wire: Self::Wire) -> Result<Self, FormatError> {
-        Ok(Self {
-            vote: wire.vote.into(),
-            last_log_id: wire.last.map(LogId::from),
-            leadership_transfer: wire.is_leadership_transfer,
-        })
+impl From<VoteRequest<C>> for WireVoteRequest {
+    fn from(request: VoteRequest<C>) -> Self {
+        let VoteRequest { vote, last_log_id, leadership_transfer_from } = request;
+        Self {
+            vote: vote.into(),
+            last: last_log_id.map(Position::from),
+            is_leadership_transfer: leadership_transfer_from.is_some(),
+        }
+    }
+}
+
+impl RaftMessage for WireVoteRequest {
+    type Wire = Self;
+
+    fn into_wire(self) -> Self {
+        self
+    }
+
+    fn from_wire(wire: Self) -> Result<Self, FormatError> {
+        Ok(wire)
     }
 }
 

@@ -68,11 +68,14 @@ fn appends_have_the_released_bytes() {
          ab02",
     );
 
-    assert_bytes(AppendEntriesResponse::Success, "00");
-    assert_bytes(AppendEntriesResponse::PartialSuccess(None), "0100");
-    assert_bytes(AppendEntriesResponse::PartialSuccess(Some(build_log_id(301))), "01010301ad02");
-    assert_bytes(AppendEntriesResponse::Conflict, "02");
-    assert_bytes(AppendEntriesResponse::HigherVote(build_vote(5, false)), "03050200");
+    assert_bytes(WireAppendResponse::Success, "00");
+    assert_bytes(WireAppendResponse::PartialSuccess(None), "0100");
+    assert_bytes(
+        WireAppendResponse::PartialSuccess(Some(build_log_id(301).into())),
+        "01010301ad02",
+    );
+    assert_bytes(WireAppendResponse::Conflict, "02");
+    assert_bytes(WireAppendResponse::HigherVote(build_vote(5, false).into()), "03050200");
 }
 
 #[test]
@@ -80,11 +83,11 @@ fn votes_have_the_released_bytes() {
     let vote = build_vote(4, false);
     let last_log_id = Some(build_log_id(300));
 
-    assert_bytes(VoteRequest { vote, last_log_id: None, leadership_transfer: false }, "0402000000");
-    assert_bytes(
-        VoteRequest { vote, last_log_id, leadership_transfer: true },
-        "040200010301ac0201",
-    );
+    let election = VoteRequest { vote, last_log_id: None, leadership_transfer_from: None };
+    assert_bytes(WireVoteRequest::from(election), "0402000000");
+    let leadership_transfer_from = Some(build_vote(3, true));
+    let transfer = VoteRequest { vote, last_log_id, leadership_transfer_from };
+    assert_bytes(WireVoteRequest::from(transfer), "040200010301ac0201");
     assert_bytes(VoteResponse { vote, vote_granted: false, last_log_id: None }, "0402000000");
     assert_bytes(VoteResponse { vote, vote_granted: true, last_log_id }, "04020001010301ac02");
 }
@@ -118,4 +121,18 @@ fn transfers_of_leadership_have_the_released_bytes() {
     assert_bytes(TransferLeaderResponse::<C>::Ok(()), "00");
     assert_bytes(TransferLeaderResponse::<C>::Err(changed), "0100040201050200");
     assert_bytes(TransferLeaderResponse::<C>::Err(behind), "0101010301ac0200");
+}
+
+#[test]
+fn only_the_leader_of_the_previous_term_has_authorised_a_transfer() {
+    let authoriser = build_vote(3, true);
+    for (own, expected) in [(authoriser, Some(authoriser)), (build_vote(4, true), None)] {
+        let sent = VoteRequest {
+            vote: build_vote(4, false),
+            last_log_id: None,
+            leadership_transfer_from: Some(authoriser),
+        };
+        let received = WireVoteRequest::from(sent).into_request(own);
+        assert_eq!(received.leadership_transfer_from, expected);
+    }
 }

@@ -59,7 +59,6 @@ pub(super) fn mark_end(
 }
 
 /// Ends chunks with `error` if `interruption` is cancelled before they are complete.
-#[must_use]
 pub fn interrupt_chunks(
     chunks: VolumeChunks,
     interruption: CancellationToken,
@@ -70,7 +69,6 @@ pub fn interrupt_chunks(
 }
 
 /// Polls chunks in a task of their own, so that their work continues while the receiver is busy.
-#[must_use]
 pub fn poll_in_background(api: &Arc<Api>, chunks: VolumeChunks) -> VolumeChunks {
     let items = send_stream(api, mark_end(chunks)).into_inner();
     require_end(items.err_into::<ApiError>())
