@@ -27,7 +27,7 @@ fn build(status: StatusCode, headers: &[(&'static str, &str)], body: String) -> 
 
     for (name, value) in SECURITY_HEADERS.iter().chain(headers) {
         // A value may contain parts of the request, and is left out if they make it invalid.
-        if let Ok(value) = HeaderValue::from_str(value) {
+        if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
             response.headers_mut().insert(HeaderName::from_static(name), value);
         }
     }

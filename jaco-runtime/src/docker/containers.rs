@@ -145,11 +145,7 @@ impl DockerRuntime {
 
     pub(super) async fn start_container(&self, id: &str) -> Result<(), RuntimeError> {
         let client = self.client().await?;
-        client
-            .start_container(id, None::<StartContainerOptions>)
-            .await
-            .engine(self, "start")
-            .map(drop)
+        client.start_container(id, None::<StartContainerOptions>).await.engine(self, "start")
     }
 
     /// Stops a container. Without `limit` the engine uses the container's own grace period.
@@ -164,7 +160,7 @@ impl DockerRuntime {
             t: Some(seconds(limit).unwrap_or(i32::MAX)),
             ..StopContainerOptions::default()
         });
-        client.stop_container(id, options).await.engine(self, "stop").map(drop)
+        client.stop_container(id, options).await.engine(self, "stop")
     }
 
     /// Removes a container and its files.
@@ -217,7 +213,7 @@ fn listed(state: ContainerSummaryStateEnum) -> ContainerStatus {
         S::PAUSED => ContainerStatus::Paused,
         S::RESTARTING => ContainerStatus::Restarting,
         S::REMOVING => ContainerStatus::Removing,
-        S::EXITED | S::STOPPED => ContainerStatus::Exited,
+        S::EXITED => ContainerStatus::Exited,
         S::DEAD | S::EMPTY => ContainerStatus::Dead,
     }
 }
@@ -229,7 +225,7 @@ fn inspected(state: State) -> ContainerStatus {
         State::PAUSED => ContainerStatus::Paused,
         State::RESTARTING => ContainerStatus::Restarting,
         State::REMOVING => ContainerStatus::Removing,
-        State::EXITED | State::STOPPED => ContainerStatus::Exited,
+        State::EXITED => ContainerStatus::Exited,
         State::DEAD | State::EMPTY => ContainerStatus::Dead,
     }
 }

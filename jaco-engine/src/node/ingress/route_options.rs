@@ -112,7 +112,9 @@ fn convert_headers(changes: &HeaderChanges, passwords: &mut RoutePasswords) -> H
         let Ok(name) = HeaderName::try_from(name) else { continue };
         match passwords.keyring.open_text(stored) {
             Ok(value) => {
-                edits.set.extend(HeaderValue::try_from(value).ok().map(|value| (name, value)))
+                // Only bytes may be other than ASCII.
+                let value = HeaderValue::from_bytes(value.as_bytes());
+                edits.set.extend(value.ok().map(|value| (name, value)));
             }
             Err(_) => {
                 passwords.failed = true;
@@ -148,7 +150,7 @@ mod tests {
     #[test]
     fn every_option_reaches_the_ingress() {
         let changes = HeaderChanges {
-            set: [("x-a".to_owned(), "1".to_owned())].into(),
+            set: [("x-a".to_owned(), "Zoë".to_owned())].into(),
             remove: vec!["server".to_owned()],
         };
         let url = "https://b.example".to_owned();
@@ -170,7 +172,10 @@ mod tests {
             &mut RoutePasswords::new(Keyring::ephemeral()),
         );
         let edits = HeaderEdits {
-            set: vec![(HeaderName::from_static("x-a"), HeaderValue::from_static("1"))],
+            set: vec![(
+                HeaderName::from_static("x-a"),
+                HeaderValue::from_bytes("Zoë".as_bytes()).unwrap(),
+            )],
             remove: vec![HeaderName::from_static("server")],
         };
         let to = "https://b.example".to_owned();

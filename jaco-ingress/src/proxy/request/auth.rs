@@ -107,8 +107,10 @@ fn build_auth_request(auth: &AuthEndpoint, original: &Parts) -> Result<Parts, Pr
     copied.retain(|name| !matches!(*name, header::AUTHORIZATION | header::COOKIE));
     remove_identity(map, &copied);
 
-    let to_value =
-        |value| HeaderValue::from_str(value).map_err(|_| ProxyRefusal::BadRequest("invalid path"));
+    let to_value = |value: &str| {
+        HeaderValue::from_bytes(value.as_bytes())
+            .map_err(|_| ProxyRefusal::BadRequest("invalid path"))
+    };
     let uri = original.uri.path_and_query().map_or("/", |target| target.as_str());
     map.insert("x-forwarded-method", to_value(original.method.as_str())?);
     map.insert("x-forwarded-uri", to_value(uri)?);

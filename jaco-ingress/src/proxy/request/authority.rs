@@ -103,7 +103,7 @@ mod tests {
     fn asked(target: &str, hosts: &[&str], version: Version) -> Parts {
         let mut request = Request::builder().uri(target).version(version);
         for host in hosts {
-            request = request.header(header::HOST, *host);
+            request = request.header(header::HOST, host.as_bytes());
         }
         request.body(()).expect("a request").into_parts().0
     }

@@ -103,7 +103,7 @@ fn is_any(list: &[String]) -> bool {
 fn set_list<'a>(map: &mut HeaderMap, name: HeaderName, members: impl Iterator<Item = &'a str>) {
     let list = Vec::from_iter(members).join(", ");
     if !list.is_empty()
-        && let Ok(value) = HeaderValue::try_from(list)
+        && let Ok(value) = HeaderValue::from_bytes(list.as_bytes())
     {
         map.insert(name, value);
     }

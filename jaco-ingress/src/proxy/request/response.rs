@@ -433,7 +433,7 @@ pub(crate) fn text_response(status: StatusCode, text: &str) -> Response<Response
 
 /// Creates a redirect.
 pub(crate) fn redirect(status: StatusCode, to: &str) -> Response<ResponseBody> {
-    let Ok(location) = HeaderValue::from_str(to) else {
+    let Ok(location) = HeaderValue::from_bytes(to.as_bytes()) else {
         return ProxyRefusal::BadRequest("this URL cannot be redirected").response();
     };
     let mut response = text_response(status, "moved");

@@ -342,7 +342,7 @@ fn set_sticky_cookie(
     let path = route.cookie_path();
     let secure = if route.has_certificate { "; Secure" } else { "" };
     let cookie = format!("{name}={tag}; Path={path}; HttpOnly; SameSite=Lax{secure}");
-    if let Ok(cookie) = HeaderValue::from_str(&cookie) {
+    if let Ok(cookie) = HeaderValue::from_bytes(cookie.as_bytes()) {
         response.headers_mut().append(header::SET_COOKIE, cookie);
     }
 }

@@ -6,8 +6,7 @@
 use bollard::{
     models::{ContainerConfig, ContainerCreateBody, HostConfig, ImageInspect},
     query_parameters::{
-        CreateContainerOptions, InspectContainerOptions, InspectImageOptions,
-        RemoveContainerOptionsBuilder,
+        CreateContainerOptions, InspectContainerOptions, RemoveContainerOptionsBuilder,
     },
 };
 use serde_json::{Map, Value};
@@ -27,8 +26,7 @@ impl DockerRuntime {
     pub(super) async fn inspect_leniently(&self, name: &str) -> Result<ImageInspect, RuntimeError> {
         let client = self.client().await?;
         let operation = "image";
-        match client.inspect_image(name, None::<InspectImageOptions>).await.engine(self, operation)
-        {
+        match client.inspect_image(name).await.engine(self, operation) {
             Err(RuntimeError::NotUnderstood { .. }) => {}
             described => return described,
         }

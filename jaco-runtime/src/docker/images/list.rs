@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bollard::{
     models::{ContainerSummary, ImageSummary},
-    query_parameters::{
-        InspectImageOptions, ListContainersOptionsBuilder, ListImagesOptions, RemoveImageOptions,
-    },
+    query_parameters::{ListContainersOptionsBuilder, ListImagesOptions, RemoveImageOptions},
 };
 
 use crate::{
@@ -36,8 +34,7 @@ impl DockerRuntime {
         let client = self.client().await?;
         // By its id, the engine removes only an image that has one name.
         for tag in image.tags.iter().skip(1) {
-            let present =
-                client.inspect_image(tag, None::<InspectImageOptions>).await.engine(self, "image");
+            let present = client.inspect_image(tag).await.engine(self, "image");
             // Another image may have got the name since.
             if present.is_ok_and(|found| found.id.as_ref() == Some(&image.id)) {
                 let removed = client.remove_image(tag, None::<RemoveImageOptions>, None).await;

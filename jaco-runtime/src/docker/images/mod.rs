@@ -10,7 +10,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use bollard::{
     ClientVersion,
     models::{CreateImageInfo, ImageInspect, OciPlatform},
-    query_parameters::{CreateImageOptionsBuilder, InspectImageOptions},
+    query_parameters::CreateImageOptionsBuilder,
 };
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
@@ -127,10 +127,7 @@ impl DockerRuntime {
         let client = client.with_request_modifier(move |sent| {
             request::with_parameter(request::correct(sent, spoken), "platform", &platform)
         });
-        let found = client
-            .inspect_image(&image.name, None::<InspectImageOptions>)
-            .await
-            .engine(self, "image");
+        let found = client.inspect_image(&image.name).await.engine(self, "image");
         if !self.reuses_blobs() {
             return found;
         }

@@ -4,10 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use bollard::{
     models::ImageInspect,
-    query_parameters::{
-        ExportImageOptions, ImportImageOptionsBuilder, InspectImageOptions, ListImagesOptions,
-        TagImageOptionsBuilder,
-    },
+    query_parameters::{ImportImageOptionsBuilder, ListImagesOptions, TagImageOptionsBuilder},
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use jaco_model::{
@@ -65,7 +62,7 @@ impl DockerRuntime {
         let listed = client.list_images(None::<ListImagesOptions>).await.engine(self, "images")?;
         let requests = listed.into_iter().map(|image| {
             let client = client.clone();
-            async move { client.inspect_image(&image.id, None::<InspectImageOptions>).await }
+            async move { client.inspect_image(&image.id).await }
         });
         let requests: Vec<_> = requests.collect();
         let found: Vec<_> =
@@ -96,7 +93,7 @@ impl DockerRuntime {
             });
         }
         let runtime = self.clone();
-        let pieces = client.export_image(&name, None::<ExportImageOptions>);
+        let pieces = client.export_image(&name);
         Ok(pieces.map_err(move |e| error::from(e, &runtime, "save an image")).boxed())
     }
 

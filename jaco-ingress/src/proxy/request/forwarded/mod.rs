@@ -155,7 +155,9 @@ pub(crate) fn write_forwarding_headers(
         lines.begin(&X_FORWARDED_HOST).put(context.authority);
     }
     // A route cannot have a path that is not a valid header value.
-    if let Some(prefix) = context.prefix.and_then(|prefix| HeaderValue::from_str(prefix).ok()) {
+    if let Some(prefix) =
+        context.prefix.and_then(|prefix| HeaderValue::from_bytes(prefix.as_bytes()).ok())
+    {
         headers.remove(X_FORWARDED_PREFIX);
         lines.begin(&X_FORWARDED_PREFIX).put(prefix);
     }
