@@ -69,7 +69,8 @@ impl Task for Rebalance {
         let now = Instant::now();
         let elapsed = self.last.map(|last| now - last);
         let wait = elapsed.map_or(CYCLE, |elapsed| CYCLE.saturating_sub(elapsed));
-        if elapsed.is_none() || wait.is_zero() {
+        // The driver waits for whole milliseconds, and would call again at once.
+        if elapsed.is_none() || wait.as_millis() == 0 {
             self.last = Some(now);
             let elapsed = elapsed.unwrap_or_default();
             let cycle = self.rebalancer.cycle(&state, &self.sampler.samples(), elapsed);
