@@ -176,7 +176,8 @@ async fn a_difference_is_told_again_until_state_has_it() {
             .filter(|r| r.observation.as_ref().unwrap().state == ReplicaState::Running)
             .count();
     }
-    assert!((4..=8).contains(&reported), "{reported} times in a minute");
+    // A new leader must hear of it within ten seconds.
+    assert!((12..=15).contains(&reported), "{reported} times in a minute");
 }
 
 #[tokio::test(start_paused = true)]

@@ -230,9 +230,10 @@ async fn a_volume_still_stands_for_its_name_under_another_key() {
     let (shop, _) = with_renamed_import().await;
 
     let mut compose = database(&["files"]);
+    compose["services"]["db"]["volumes"] = json!(["files:/data"]);
     compose["volumes"]["files"] = json!({"name": "pgdata"});
     shop.apply(&compose, &json!({})).await;
-    assert_eq!(shop.read("shop/files"), "imported");
+    assert_eq!(shop.read("shop/data"), "imported");
 }
 
 #[tokio::test(start_paused = true)]

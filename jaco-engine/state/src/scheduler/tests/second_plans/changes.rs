@@ -124,11 +124,11 @@ impl<'a> SecondStep<'a> {
         has_ended && is_global && runs && is_needed
     }
 
-    /// Returns whether a replica goes because more of the others count as settled since the end of the rollout.
+    /// Returns whether a replica goes, or is replaced, because more of them count as settled since the end of the rollout.
     fn follows_end_of_watch(&self) -> bool {
         let has_ended = matches!(self.first.last(), Some(Action::EndRollout(_)));
         let settled = |state| count_settled(state, self.deployment, self.service, self.now);
-        has_ended && removed(self.action).is_some() && settled(self.before) < settled(self.between)
+        has_ended && settled(self.before) < settled(self.between)
     }
 
     /// Returns whether the service no longer needs a node for an old replica, because a rollback has ended.
