@@ -6,7 +6,7 @@
 //! | `builds/` | output of the last build of each deployment |
 //! | `contents/` | encrypted files of manifests |
 //! | `images/` | layers of images that other programs are sending to this node |
-//! | `agent/` | finished container hooks, fetched images, and marks while the node is cut off or [returns] |
+//! | `agent/` | finished container hooks, fetched images, and marks while the node is cut off, shut down or [returns] |
 //! | `raft/` | log, vote and snapshots |
 //! | `node/` | `ca.crt`, the node's certificate and key, `member.json` |
 //! | `rejoining/` | the next content of `node/`, while the node joins its restored cluster |
@@ -148,6 +148,12 @@ impl DataDirectory {
     /// Returns the path of the mark that [`Self::mark_returned`] writes.
     pub(crate) fn return_mark(&self) -> PathBuf {
         self.agent().join("returned")
+    }
+
+    /// Returns the path of the mark with which a daemon leaves it to the next one to suspend the
+    /// standing copies on this node.
+    pub(crate) fn suspension_mark(&self) -> PathBuf {
+        self.agent().join("suspending")
     }
 
     /// Returns the membership of this node, if it has one.

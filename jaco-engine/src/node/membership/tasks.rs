@@ -178,9 +178,11 @@ impl MemberTasks {
             move || Arc::clone(&transfers).run(caught_up.clone())
         }));
         // Writers must be stopped in time whatever the versions are, so this task never pauses.
-        background.spawn(
-            Arc::clone(&transfers).keep_standby(catching_up.clone(), node.departure.clone()),
-        );
+        background.spawn(Arc::clone(&transfers).keep_standby(
+            catching_up.clone(),
+            node.departure.clone(),
+            node.data_dir.suspension_mark(),
+        ));
         let volumes = Arc::new(NodeVolumes {
             transfers,
             membership: m(),

@@ -2,7 +2,12 @@
 //!
 //! `scheduler::standby` and `scheduler::failover` decide.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::future::join_all;
 use jaco_model::model::{Intent, NodeCondition, VolumeCopy, WriterStatus};
@@ -40,17 +45,20 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 const LAST_STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl NodeTransfers {
-    /// Runs until the state machine stops, or the daemon is ready to end.
+    /// Runs until the state machine stops, or the daemon is ready to end. The file `mark` exists
+    /// while this node has copies to suspend.
     pub(crate) async fn keep_standby(
         self: Arc<Self>,
         mut caught_up: watch::Receiver<bool>,
         notice: DepartureNotice,
+        mark: PathBuf,
     ) {
         let _preparing = notice.delay();
         let mut departures = notice.subscribe();
 
         let work = async {
             if caught_up.wait_for(|is_done| *is_done).await.is_ok() {
+                self.finish_suspensions(&mark).await;
                 self.follow_standby().await;
             }
         };
@@ -62,7 +70,51 @@ impl NodeTransfers {
         };
 
         if let Some(departure) = departure {
+            self.record_suspensions(departure, &mark);
             self.prepare_departure(departure).await;
+        }
+    }
+
+    fn plan_suspensions<'a>(
+        &self,
+        state: &'a State,
+        departure: Departure,
+    ) -> Vec<(&'a VolumeCopy, StandbyStep)> {
+        let mut steps = self.plan_steps(state, Some(departure), Duration::ZERO);
+        steps.retain(|(_, step)| *step == StandbyStep::Report(StandbyReport::Suspended(true)));
+        steps
+    }
+
+    /// Leaves the mark for the next daemon, because this one may have no quorum for its reports.
+    fn record_suspensions(&self, departure: Departure, mark: &Path) {
+        if self.plan_suspensions(&self.state(), departure).is_empty() {
+            return;
+        }
+
+        let written = mark
+            .parent()
+            .map_or(Ok(()), jaco_durable::create_private_directory)
+            .and_then(|()| jaco_durable::write_file(mark, 0o600, b""))
+            .and_then(|()| jaco_durable::flush_directory_of(mark));
+        if let Err(error) = written {
+            tracing::warn!(%error, "cannot record that this daemon ends in good order");
+        }
+    }
+
+    /// Suspends the copies that the last daemon could not, before any of them can fail over.
+    async fn finish_suspensions(&self, mark: &Path) {
+        while mark.exists() {
+            let state = self.state();
+            let steps = self.plan_suspensions(&state, Departure::Stop);
+            if steps.is_empty() {
+                if let Err(error) = fs::remove_file(mark) {
+                    tracing::warn!(%error, "cannot record that all copies are suspended");
+                }
+                return;
+            }
+
+            self.take_steps(&state, steps).await;
+            sleep(CHECK_INTERVAL).await;
         }
     }
 

@@ -36,7 +36,11 @@ struct CheckedDatabase {
 
 impl CheckedDatabase {
     async fn start() -> Self {
-        let plan = SitePlan::new(1, UpgradePlan::Finished);
+        Self::start_on(3).await
+    }
+
+    async fn start_on(hosts: usize) -> Self {
+        let plan = SitePlan { hosts, members: hosts, ..SitePlan::new(1, UpgradePlan::Finished) };
         let mut world = World::create(plan, None, Trace::new(true)).await;
         world.prepare_backups().await.unwrap();
         let workload =
@@ -126,6 +130,16 @@ async fn no_incident_does_harm_whether_it_is_shorter_or_longer_than_after() {
 
         database.workload.stop(&mut database.world).await;
         database.go_through(database.aim(FaultKind::PowerLoss, time)).await;
+    }
+}
+
+/// In some orders, neither the source nor the target has a quorum for its last report.
+#[tokio::test(start_paused = true)]
+async fn a_cluster_that_is_shut_down_in_any_order_loses_nothing_to_a_late_source() {
+    let mut database = CheckedDatabase::start_on(5).await;
+
+    for first in 0..5 {
+        database.go_through(database.aim(FaultKind::ClusterShutdown(first), seconds(45))).await;
     }
 }
 
