@@ -237,6 +237,24 @@ async fn a_volume_still_stands_for_its_name_under_another_key() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_renamed_deployment_asks_before_it_returns_to_an_earlier_volume() {
+    let on_volume = |name: &str| {
+        let mut compose = pinned(database(&["data"]), "b");
+        compose["volumes"]["data"] = json!({"name": name});
+        compose
+    };
+    let shop = Shop::with(&on_volume("first"), &json!({})).await;
+    shop.write("shop/data", "old");
+    shop.confirm(&on_volume("second"), &json!({}), Hazard::VolumeDetached).await;
+    shop.write("shop/data", "new");
+    shop.delete(false).await;
+
+    let renamed = shop.try_apply("store", &on_volume("first"), &json!({}), &[]).await;
+    assert_asks(renamed, Hazard::VolumeDetached, "has since written to");
+    shop.try_apply("store", &on_volume("second"), &json!({}), &[]).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_node_with_the_newest_backup_leaves_once_there_is_another() {
     let shop = Shop::with(&database(&["data"]), &json!({"data": {"backup": "@daily"}})).await;
     let node = shop.back_up("shop/data").await.node.unwrap();

@@ -44,8 +44,8 @@ impl<'a> Comparison<'a> {
             return self.check_newer_data(access, record);
         }
         // A directory of a host may have anything, and its services wait for an awaited volume.
-        let is_found =
-            self.inventories().any(|(_, inventory)| inventory.volumes.contains_key(name));
+        let mut found = self.inventories().filter_map(|(_, inventory)| inventory.volumes.get(name));
+        let is_found = found.any(|volume| !volume.is_empty);
         if is_found || self.state.is_awaited_volume(name) {
             return None;
         }
@@ -163,9 +163,13 @@ impl<'a> Comparison<'a> {
         alike
     }
 
-    /// Lists the data of this deployment to which the service of an access, or its image, has
-    /// written before the active revision.
-    fn list_own_data(&self, access: &DataAccess<'_>) -> impl Iterator<Item = &'a DataHistory> {
+    /// Lists the data to which the service of an access, or its image, has written before the active
+    /// revision, in this deployment or in a `former` one.
+    fn list_own_data(
+        &self,
+        access: &DataAccess<'_>,
+        former: &DeploymentName,
+    ) -> impl Iterator<Item = &'a DataHistory> {
         // A service that has data at that path today is compared with that.
         let has_other = self
             .before
@@ -184,7 +188,8 @@ impl<'a> Comparison<'a> {
                     && writer.service != *access.service
                     && self.next.services.contains_key(&writer.service));
             let is_same = writer.service == *access.service || self.runs_same_image(access, writer);
-            history.volume.deployment == *self.deployment && is_same && !is_mounted && !has_other
+            let is_own = [self.deployment, former].contains(&&history.volume.deployment);
+            is_own && is_same && !is_mounted && !has_other
         });
         own.map(|(history, _)| history)
     }
@@ -202,7 +207,7 @@ impl<'a> Comparison<'a> {
 
     fn check_own_data(&self, access: &DataAccess<'_>) -> Option<Finding> {
         let id = self.describe(&access.name_storage());
-        self.list_own_data(access).find_map(|history| {
+        self.list_own_data(access, self.deployment).find_map(|history| {
             let earlier = &history.volume.id;
             let hint = match self.find_holder(history) {
                 Some(record) => self.suggest_mount(access, record),
@@ -222,8 +227,11 @@ impl<'a> Comparison<'a> {
     fn check_newer_data(&self, access: &DataAccess<'_>, record: &VolumeRecord) -> Option<Finding> {
         let own = self.state.data_history(&record.data_lineage())?;
         let is_later = |other: &&DataHistory| other.position > own.position;
+        // A deployment that still exists may share this volume, and keep others to itself.
+        let owner = &record.volume.deployment;
+        let former = if self.state.deployment(owner).is_none() { owner } else { self.deployment };
         let newer = self
-            .list_own_data(access)
+            .list_own_data(access, former)
             .filter(is_later)
             .find_map(|other| self.find_holder(other))?;
 
