@@ -257,7 +257,8 @@ impl State {
             });
             let lacks_data = mounts_missing
                 || misses_volume(replica)
-                || self.find_awaited_volume(replica).is_some();
+                || self.find_awaited_volume(replica).is_some()
+                || self.find_volume_ahead(deployment).is_some();
 
             let has_work = replica.intent == Intent::Run && !replica.has_ended();
             has_work && (is_stranded || lacks_data)

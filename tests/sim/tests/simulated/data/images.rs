@@ -192,6 +192,25 @@ async fn a_restored_cluster_starts_no_old_image_on_migrated_data() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn migrated_data_that_moves_in_a_restored_cluster_still_awaits_its_image() {
+    let mut shop = Shop::with_rows().await;
+    let backup = shop.site.back_up_cluster().unwrap();
+    let newer = with_image(database_of(&["data"]), "acme/postgres:16");
+    shop.apply(&newer, &json!({})).await;
+    shop.restore_cluster(backup, &[]).await;
+    shop.wait_for_reason("has changed since the backup").await;
+
+    let started = shop.volume(DATA).start_move(&MoveOptions::new()).await.unwrap();
+    let id = &started.accepted().id;
+    shop.wait_until("the move", |state| state.transfer(id).unwrap().has_succeeded()).await;
+    sleep(Duration::from_mins(1)).await;
+    assert!(shop.site.state().replicas().all(|replica| !replica.is_running()));
+
+    shop.apply(&newer, &json!({})).await;
+    assert_eq!(shop.read(DATA), "rows");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_backup_of_ruined_data_does_not_protect_what_was_rescued_after_a_move() {
     let shop = Shop::with_rows().await;
     let good = shop.back_up(DATA).await;

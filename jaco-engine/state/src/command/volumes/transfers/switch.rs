@@ -157,7 +157,8 @@ fn relocate(record: &VolumeRecord, transfer: &Transfer, node: NodeId) -> VolumeR
         is_marked: installed.is_some(),
         condition: StorageCondition::Present,
         directory: None,
-        check: RestoreCheck::Passed,
+        // A move brings the same data, so it is no answer to the question whether that fits.
+        check: if transfer.operation.is_move() { record.check } else { RestoreCheck::Passed },
         ..record.clone()
     }
 }
