@@ -41,17 +41,18 @@ impl Invariant for CaughtUp {
 
     fn observe_act(&mut self, seen: &ObservedAct, world: &World) -> Result<(), Broken> {
         let kills = matches!(seen.act, Act::Remove(_));
-        let clears_up = || {
-            let removed = seen.member.is_some_and(|id| world.replay.newest().node(id).is_none());
-            removed && matches!(seen.act, Act::Stop(_) | Act::RemoveNetwork(_))
-        };
+        let state = world.replay.newest();
+        let is_removed = seen.member.is_some_and(|id| state.node(id).is_none());
+        let clears_up = is_removed && matches!(seen.act, Act::Stop(_) | Act::RemoveNetwork(_));
+        // The observer learns of a new membership only at the end of the step.
+        let has_joined_again = is_removed && state.nodes().any(|node| node.name == *seen.host);
         let restarts = self.creates_again(seen) || seen.restarts_service;
         let resumes = restarts && seen.uptime >= MIN_QUORUM_WAIT;
         let opens_store =
             matches!(&seen.act, Act::CreateVolume(name) if name.starts_with(COPIES_VOLUME_PREFIX));
         match seen.caught_up {
-            _ if opens_store => Ok(()),
-            Some(false) if !seen.done && !kills && !resumes && !clears_up() => {
+            _ if opens_store || has_joined_again => Ok(()),
+            Some(false) if !seen.done && !kills && !resumes && !clears_up => {
                 Err(format!("{} did {:?} before it had caught up", seen.host, seen.act))
             }
             _ => Ok(()),

@@ -1,6 +1,6 @@
 //! Destroys hosts, recovers as the manual says, and checks the result against the exposure.
 
-use jaco_model::model::RecoverySource;
+use jaco_model::model::{RecoverySource, Volume};
 
 use super::{
     exposure::{Disaster, Promise},
@@ -42,9 +42,15 @@ impl Operator<'_> {
         for project in self.own.projects.iter().filter(|project| project.is_pinned()) {
             promises.retain(|promise| promise.volume.deployment != project.name);
         }
-        // A restore does not replace a spare, which an operator must remove first.
+        // A restore does not replace a spare, which an operator must remove first. It brings all
+        // volumes of a writer or none.
         let state = self.world.site.state();
-        promises.retain(|promise| state.volume_records_named(&promise.volume.name).count() == 1);
+        for Volume { name, deployment, .. } in state.volume_records().map(|record| &*record.volume)
+        {
+            if state.volume_records_named(name).count() > 1 {
+                promises.retain(|promise| promise.volume.deployment != *deployment);
+            }
+        }
         if promises.is_empty() {
             return Ok(Attempt::Skipped);
         }

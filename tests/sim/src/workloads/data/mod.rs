@@ -98,6 +98,10 @@ impl DataWorkload {
             for command in command::draw_past(&mut operator.own.rng, allows_witness) {
                 operator.carry_out(command).await?;
             }
+            // The next workloads expect every host to be a member.
+            if !world.site.hosts().all(|at| world.site.is_listed(at)) {
+                world.repair().await?;
+            }
         }
         Ok(own)
     }

@@ -1,6 +1,6 @@
 //! Carries out the commands for volumes, and follows their transfers.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use futures::stream;
 use jaco_client::{
@@ -8,9 +8,10 @@ use jaco_client::{
     RestoreOptions, StartedTransfer, StatusQuery, VolumeBackupOptions,
 };
 use jaco_model::model::{
-    CopyRole, DeploymentName, Hazard, TransferPhase, VolumeDetails, VolumeState, VolumeTransfer,
+    CopyRole, DeploymentName, Hazard, TransferPhase, VolumeDetails, VolumeRef, VolumeState,
+    VolumeTransfer,
 };
-use jaco_state::state::Transfer;
+use jaco_state::{assignment::waiting_on, state::Transfer};
 use rand::RngExt as _;
 
 use super::{
@@ -71,7 +72,14 @@ impl Operator<'_> {
         let VolumeTransfer { id, kind, from, to, volumes, .. } = transfer;
         self.note(format_args!("  {kind} {id} from {from} to {to}"));
         let mut filled = transfer.filled_volumes().iter().chain(volumes);
-        if filled.next().is_some_and(|volume| self.runs_under_other_name(&volume.deployment)) {
+        let state = self.world.site.state();
+        let is_left_behind = |volume: &VolumeRef| {
+            let mut users = state
+                .volume_records_named(&volume.name)
+                .flat_map(|record| state.volume_users(record));
+            users.next().is_none() && self.runs_under_other_name(&volume.deployment)
+        };
+        if filled.next().is_some_and(is_left_behind) {
             installs.clear();
         }
 
@@ -94,15 +102,20 @@ impl Operator<'_> {
     ) -> Checked<Option<VolumeTransfer>> {
         if self.world.fault_count > 0 && self.own.rng.random_bool(0.2) {
             let milliseconds = self.own.rng.random_range(0..60);
-            tokio::time::sleep(std::time::Duration::from_millis(milliseconds)).await;
+            tokio::time::sleep(Duration::from_millis(milliseconds)).await;
             self.switch_off().await?;
         }
         let is_decided =
             |world: &World| world.site.state().transfer(id).is_none_or(|t| !t.is_undecided());
         if !self.wait_until(is_decided).await? && self.world.site.is_whole() {
+            let state = self.world.site.state();
+            let obstacle = state.transfer(id).and_then(|row| state.find_stop_obstacle(row));
+            let own = state.replicas().filter(|replica| self.is_own(&replica.id.deployment));
+            let held =
+                Vec::from_iter(own.map(|replica| (waiting_on(&state, replica), &replica.observed)));
             return Err(Violation {
                 invariant: "a transfer ends while all nodes are up",
-                what: format!("the {kind} {id} still waits"),
+                what: format!("the {kind} {id} still waits: {obstacle:?}, with {held:?}"),
             });
         }
 

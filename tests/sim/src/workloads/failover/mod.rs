@@ -164,7 +164,9 @@ impl FailoverWorkload {
         let reported =
             report.split_once("up to ").and_then(|(_, rest)| rest.split_once(" of writes"));
         let reported = reported.and_then(|(span, _)| span.parse::<Span>().ok()).unwrap_or_default();
-        if loss.acknowledged - loss.first > reported.to_std() {
+        // Each end of the reported time is read from the clock of one host.
+        let clock_error = world.site.largest_skew() * 2;
+        if loss.acknowledged - loss.first > reported.to_std() + clock_error {
             let what = format!("{loss:?}, but the report is {report:?}");
             return Err(Violation { invariant: "no more is lost than was reported", what });
         }

@@ -43,6 +43,8 @@ const VOLUME: &str = "market/data";
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// The time after which a problem that is listed has sent its message.
 const MESSAGE_TIME: Duration = Duration::from_secs(75);
+/// The time after which the leader knows of requests that have failed.
+const REQUEST_REPORT_TIME: Duration = Duration::from_secs(10);
 /// The time for which the operator waits before the next remedy.
 const PATIENCE: Duration = Duration::from_secs(45);
 /// It includes the five minutes for which a crash loop is watched.
@@ -147,6 +149,7 @@ impl Workload for ReportsWorkload {
     async fn check(&mut self, world: &mut World) -> Checked {
         self.judge.enter(Phase::Recovering);
         let mut run = self.run_in(world);
+        run.pass(REQUEST_REPORT_TIME).await?;
         Box::pin(run.recover()).await?;
         run.check_costs()?;
 

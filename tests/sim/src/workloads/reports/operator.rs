@@ -55,11 +55,21 @@ impl ReportsRun<'_> {
     fn give_up_foreign_data(&self, problems: &[ClusterProblem]) -> Option<Remedy> {
         let outages = problems.iter().filter(|problem| problem.kind == ProblemKind::NodeDown);
         let mut waiting = outages.flat_map(|problem| &problem.deployments).peekable();
-        waiting.peek()?;
         let site = &self.world.site;
         let lost = site.hosts().find(|at| site.is_listed(*at) && !site.is_reachable(*at))?;
-        let action = Action::AbandonNode { node: host_name(lost) };
-        waiting.all(|name| !is_own(name.as_str())).then(|| Remedy::new(action, "gives its data up"))
+        let node = host_name(lost);
+
+        // A stopped or deleted deployment does not wait for its data.
+        let state = site.state();
+        let records = state.volume_records().map(|record| &record.volume);
+        let mut held = records.filter(|volume| state.node_name(volume.node) == node);
+        let mut copies = state.copies().filter(|copy| copy.node == node);
+        let has_foreign_data = waiting.peek().is_some()
+            || held.any(|volume| !is_own(volume.deployment.as_str()))
+            || copies.any(|copy| !is_own(copy.volumes[0].deployment.as_str()));
+
+        let is_last_resort = has_foreign_data && waiting.all(|name| !is_own(name.as_str()));
+        is_last_resort.then(|| Remedy::new(Action::AbandonNode { node }, "gives its data up"))
     }
 
     async fn perform(&mut self, remedy: &Remedy) -> Result<(), Error> {
@@ -125,12 +135,14 @@ impl ReportsRun<'_> {
             }
         }
 
+        // An announced time is read from the clock of a host.
+        let skew = self.world.site.largest_skew();
         for loss in self.own.database.take_losses() {
             let is_announced = |remedy: &Remedy| match read_announced_loss(&remedy.effect) {
                 Some(AnnouncedLoss::Period(span)) => {
-                    loss.acknowledged - loss.first <= span.to_std()
+                    loss.acknowledged - loss.first <= span.to_std() + skew * 2
                 }
-                Some(AnnouncedLoss::Since(time)) => EPOCH.after(loss.first) >= time,
+                Some(AnnouncedLoss::Since(time)) => EPOCH.after(loss.first + skew) >= time,
                 None => false,
             };
             if !self.own.tried.iter().any(is_announced) {
