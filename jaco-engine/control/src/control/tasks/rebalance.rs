@@ -69,7 +69,7 @@ impl Task for Rebalance {
         let now = Instant::now();
         let elapsed = self.last.map(|last| now - last);
         let wait = elapsed.map_or(CYCLE, |elapsed| CYCLE.saturating_sub(elapsed));
-        // The driver waits for whole milliseconds, and would call again at once.
+        // The driver waits for whole milliseconds, and would call again immediately.
         if elapsed.is_none() || wait.as_millis() == 0 {
             self.last = Some(now);
             let elapsed = elapsed.unwrap_or_default();

@@ -164,11 +164,11 @@ impl<'a> Comparison<'a> {
     }
 
     /// Lists the data to which the service of an access, or its image, has written before the active
-    /// revision, in this deployment or in a `former` one.
+    /// revision, in this deployment or in a `previous` one.
     fn list_own_data(
         &self,
         access: &DataAccess<'_>,
-        former: &DeploymentName,
+        previous: &DeploymentName,
     ) -> impl Iterator<Item = &'a DataHistory> {
         // A service that has data at that path today is compared with that.
         let has_other = self
@@ -188,7 +188,7 @@ impl<'a> Comparison<'a> {
                     && writer.service != *access.service
                     && self.next.services.contains_key(&writer.service));
             let is_same = writer.service == *access.service || self.runs_same_image(access, writer);
-            let is_own = [self.deployment, former].contains(&&history.volume.deployment);
+            let is_own = [self.deployment, previous].contains(&&history.volume.deployment);
             is_own && is_same && !is_mounted && !has_other
         });
         own.map(|(history, _)| history)
@@ -229,9 +229,9 @@ impl<'a> Comparison<'a> {
         let is_later = |other: &&DataHistory| other.position > own.position;
         // A deployment that still exists may share this volume, and keep others to itself.
         let owner = &record.volume.deployment;
-        let former = if self.state.deployment(owner).is_none() { owner } else { self.deployment };
+        let previous = if self.state.deployment(owner).is_none() { owner } else { self.deployment };
         let newer = self
-            .list_own_data(access, former)
+            .list_own_data(access, previous)
             .filter(is_later)
             .find_map(|other| self.find_holder(other))?;
 
