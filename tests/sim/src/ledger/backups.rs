@@ -52,6 +52,12 @@ impl BackupLedger {
         self.rules.push(rules);
     }
 
+    /// Records a rule that may take effect at any time, or never.
+    pub(crate) fn propose_rule(&mut self, volume: &str, keep: u32) {
+        let current = self.rules.last().and_then(|rules| rules.get(&to_ledger_id(volume)));
+        self.set_rule(volume, keep.min(current.copied().unwrap_or(DEFAULT_KEEP)));
+    }
+
     pub(crate) fn note_cluster_restore(&mut self) {
         self.has_gone_back = true;
     }

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use jaco_client::{Error, RestoreOptions, StartedTransfer, UndeleteOptions};
-use jaco_model::model::{CopyId, CopyRole, Hazard, StorageName, VolumeBackup};
+use jaco_model::model::{BackedUpVolume, CopyId, CopyRole, Hazard, StorageName, VolumeBackup};
 
 use super::operator::{Attempt, Checked, Operator};
 use crate::{invariants::require, ledger::files};
 
-const CONFIRMED: [Hazard; 2] = [Hazard::VolumeReplaced, Hazard::VolumeLeftOut];
+const CONFIRMED: [Hazard; 3] =
+    [Hazard::VolumeReplaced, Hazard::VolumeLeftOut, Hazard::ImageDowngraded];
 
 impl Operator<'_> {
     pub(super) async fn undelete(&mut self) -> Checked {
@@ -33,12 +34,13 @@ impl Operator<'_> {
     async fn check_undeleted(&mut self, name: &StorageName) -> Checked<()> {
         let Ok(list) = self.world.site.client().volume_backups(None).await else { return Ok(()) };
         let state = self.world.site.state();
-        let Some(data) = state.used_volume(name).map(|record| record.data_lineage()) else {
-            return Ok(());
-        };
+        let Some(record) = state.used_volume(name) else { return Ok(()) };
 
+        // The backups of a previous owner stay under its name, and have not counted before either.
+        let is_own = |stored: &BackedUpVolume| stored.volume.deployment == record.volume.deployment;
         let is_backed_up = list.backups.iter().any(|backup| {
-            backup.find_volume(name).is_some() && data.parent == Some(backup.lineages.of(name).id)
+            backup.find_volume(name).is_some_and(is_own)
+                && record.data_lineage().parent == Some(backup.lineages.of(name).id)
         });
         let is_judged = self.world.fault_count == 0 && self.own.has_begun_upgraded;
         let is_forgotten = is_backed_up && is_judged && state.backup_status(name).is_none();

@@ -28,6 +28,19 @@ pub(super) fn list_confirmed(hazards: impl IntoIterator<Item = Hazard>) -> Vec<H
     hazards.into_iter().filter(|hazard| *hazard != Hazard::VolumeShared).collect()
 }
 
+/// Lists the volumes of a project, each with the number of backups that it keeps.
+fn list_retention(project: &Project) -> Vec<(String, u32)> {
+    let mut retention = Vec::new();
+    for (key, protection) in project.list_volumes() {
+        // A rollback gives a cache its earlier rule back.
+        if !protection.is_disposable {
+            let keep = protection.keep.unwrap_or(DEFAULT_KEEP);
+            retention.push((format!("{}/{key}", project.name), keep));
+        }
+    }
+    retention
+}
+
 /// A change of a project's files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Change {
@@ -101,20 +114,19 @@ impl Operator<'_> {
         let detachments = self.own.detachments;
 
         // A commit may be deployed later than the operator sees it.
-        for (key, protection) in project.list_volumes() {
-            // A rollback gives a cache its earlier rule back.
-            if !protection.is_disposable {
-                let keep = protection.keep.unwrap_or(DEFAULT_KEEP);
-                self.world.ledger.backups.set_rule(&format!("{name}/{key}"), keep);
-            }
-            if protection.fails_over {
-                self.world.ledger.allow_failovers(project.name);
-            }
+        for (volume, keep) in list_retention(project) {
+            self.world.ledger.backups.propose_rule(&volume, keep);
+        }
+        if project.list_volumes().iter().any(|(_, protection)| protection.fails_over) {
+            self.world.ledger.allow_failovers(project.name);
         }
         let is_accepted =
             if project.is_in_git { self.commit(project).await? } else { self.apply(project).await };
         if !is_accepted {
             return Ok(false);
+        }
+        for (volume, keep) in list_retention(project) {
+            self.world.ledger.backups.set_rule(&volume, keep);
         }
         self.settle(&name).await?;
 
