@@ -193,19 +193,19 @@ impl DataDirectory {
     /// Records that this host may return from another incarnation of its cluster, with containers and networks that
     /// the present one does not know.
     pub(crate) fn mark_returned(&self) -> Result<(), NodeError> {
-        let agent = self.agent();
         let path = self.return_mark();
-        jaco_durable::create_private_directory(&agent)
-            .and_then(|()| jaco_durable::write_file(&path, 0o600, b""))
-            .and_then(|()| jaco_durable::flush_directory_of(&agent))
-            .map_err(|source| NodeError::DataDirectory { operation: "write to", path, source })
+        write_mark(&path).map_err(|source| NodeError::DataDirectory {
+            operation: "write to",
+            path,
+            source,
+        })
     }
 
     /// Deletes all data of the cluster. After a crash, the next start continues: otherwise it would take the
     /// remaining log for an interrupted creation of a cluster.
     pub(crate) fn delete_cluster_data(&self) -> Result<(), NodeError> {
         let mark = self.deletion_mark();
-        jaco_durable::write_file(&mark, 0o600, b"").map_err(deletion_error(&mark))?;
+        write_mark(&mark).map_err(deletion_error(&mark))?;
         self.continue_deletion()
     }
 
@@ -251,6 +251,14 @@ pub(crate) fn read_member(data_dir: &Path) -> Result<Option<MemberFile>, NodeErr
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(source) => Err(NodeError::DataDirectory { operation: "read", path, source }),
     }
+}
+
+/// Creates an empty file that survives a crash, and its directory.
+pub(crate) fn write_mark(path: &Path) -> io::Result<()> {
+    if let Some(directory) = path.parent() {
+        jaco_durable::create_private_directory(directory)?;
+    }
+    jaco_durable::write_file(path, 0o600, b"")
 }
 
 /// Returns whether a file exists. A failure to find that out is an error.

@@ -28,7 +28,7 @@ use tokio::{
 };
 
 use super::{NodeTransfers, error::TransferError};
-use crate::node::membership::departure::DepartureNotice;
+use crate::node::{data_dir::write_mark, membership::departure::DepartureNotice};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The shortest time between two passes, however often the state changes.
@@ -91,12 +91,7 @@ impl NodeTransfers {
             return;
         }
 
-        let written = mark
-            .parent()
-            .map_or(Ok(()), jaco_durable::create_private_directory)
-            .and_then(|()| jaco_durable::write_file(mark, 0o600, b""))
-            .and_then(|()| jaco_durable::flush_directory_of(mark));
-        if let Err(error) = written {
+        if let Err(error) = write_mark(mark) {
             tracing::warn!(%error, "cannot record that this daemon ends in good order");
         }
     }
