@@ -76,6 +76,14 @@ impl NodeObservations {
         changes
     }
 
+    /// Forgets all reports. Those of an earlier term would pass for the newest ones, although
+    /// another leader may have seen the opposite since.
+    pub(super) fn clear(&self) {
+        *self.traffic.lock_anyway() = TrafficHistory::default();
+        *self.clocks.lock_anyway() = ClockHistory::default();
+        *self.digests.lock_anyway() = DigestHistory::default();
+    }
+
     pub(super) fn list_trials(&self, state: &State, now: Timestamp) -> RequestTrials {
         self.traffic.lock_anyway().list_trials(state, now, self.began.elapsed().as_secs())
     }

@@ -39,6 +39,9 @@ pub(super) async fn follow<T>(
     let mut term = Term::Follower;
     loop {
         let number = leads(&status.borrow_and_update());
+        if term.has_ended(number) {
+            options.sessions.observations().clear();
+        }
         term = term.change_to(number, &options, backups.as_ref(), &statuses);
         if term.wait_for_change(&mut status).await.is_err() {
             return statuses.show(Vec::new());
@@ -50,6 +53,11 @@ pub(super) async fn follow<T>(
 struct Stopped;
 
 impl Term {
+    /// Returns whether this node has led in another term than the one in which it leads now, if any.
+    fn has_ended(&self, current: Option<u64>) -> bool {
+        matches!(self, Self::Leader { number, .. } if Some(*number) != current)
+    }
+
     fn change_to(
         self,
         number: Option<u64>,

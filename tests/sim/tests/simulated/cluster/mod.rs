@@ -15,6 +15,7 @@ mod moves;
 mod notifications;
 mod removed;
 mod support;
+mod traffic;
 mod volume_recovery;
 mod voters;
 mod witness;
