@@ -236,3 +236,19 @@ async fn a_volume_with_another_key_does_not_start_empty_beside_its_trash_unnotic
 
     assert_warns(&shop.apply(&with_key("files"), &json!({})).await, "earlier data of that name");
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_undeleted_volume_is_not_credited_with_a_backup_that_has_left_with_its_node() {
+    let mut shop = Shop::with(&database(&["data"]), &json!({})).await;
+    shop.write("shop/data", "rows");
+    let node = shop.back_up("shop/data").await.node.unwrap();
+    shop.delete(true).await;
+    shop.lose(&node).await;
+    shop.site.destroy_disk(shop.site.find_host(&node)).await;
+    shop.give_up(&node).await;
+    shop.join(&node).await;
+
+    shop.finish(shop.volume("shop/data").start_undelete(&UndeleteOptions::new()).await).await;
+    let exposure = shop.site.state().assess_volumes().remove(0);
+    assert_eq!(exposure.if_node_lost.recovery_point(), None);
+}

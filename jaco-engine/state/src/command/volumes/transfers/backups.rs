@@ -131,14 +131,22 @@ pub(super) fn record_failure(tx: &mut Transaction<'_>, transfer: &Transfer) {
 /// wait for theirs.
 pub(super) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName) {
     let state = tx.view().clone();
-    for status in state.backup_statuses().filter(|status| status.node.as_ref() == Some(node)) {
-        tx.update_backup_status(&status.volume, |status| {
-            status.taken_at = None;
-            status.node = None;
-            status.attempted_at = Timestamp(0);
-            status.warning = Some(format!("its last backup has left the cluster with {node}"));
-        });
+    let is_on_node = |status: &VolumeBackupStatus| status.node.as_ref() == Some(node);
+    let forget = |status: &mut VolumeBackupStatus| {
+        status.taken_at = None;
+        status.node = None;
+        status.attempted_at = Timestamp(0);
+        status.warning = Some(format!("its last backup has left the cluster with {node}"));
+    };
+    for status in state.backup_statuses().filter(|status| is_on_node(status)) {
+        tx.update_backup_status(&status.volume, forget);
     }
+    // A volume in the trash would bring its status back.
+    tx.edit_histories(|history| {
+        if let Some(status) = history.backup.as_deref_mut().filter(|status| is_on_node(status)) {
+            forget(status);
+        }
+    });
 
     let Some(node) = state.node_named(node) else { return };
     for record in state.local_volumes_on(node.id).filter(|record| may_have_backup(&state, record)) {
