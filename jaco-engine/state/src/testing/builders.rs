@@ -417,6 +417,7 @@ pub fn data_history() -> DataHistory {
     let writer = DataWriter {
         service: name("db"),
         target: "/data".to_owned(),
+        pgdata: Some("/data/tables".to_owned()),
         image: "postgres:17".to_owned(),
         since: Timestamp(5),
     };
@@ -427,6 +428,7 @@ pub fn data_history() -> DataHistory {
         node: name("a"),
         location: "shop_data".to_owned(),
         writers: vec![writer],
+        written_at: Timestamp(3),
         images: images.clone(),
         revision: 3,
         is_from_commit: true,

@@ -6160,6 +6160,9 @@ pub struct DataHistoryRow {
     /// The results of its backups when it was deleted.
     #[prost(message, optional, tag = "16")]
     pub backup: ::core::option::Option<VolumeBackupStatus>,
+    /// The time of the newest revision that has written to it.
+    #[prost(uint64, tag = "17")]
+    pub written_at: u64,
 }
 /// Nested message and enum types in `DataHistoryRow`.
 pub mod data_history_row {
@@ -6174,6 +6177,9 @@ pub mod data_history_row {
         pub image: ::prost::alloc::string::String,
         #[prost(uint64, tag = "4")]
         pub since: u64,
+        /// The variable of that name, with which PostgreSQL finds its files.
+        #[prost(string, optional, tag = "5")]
+        pub pgdata: ::core::option::Option<::prost::alloc::string::String>,
     }
     #[derive(Clone, PartialEq, ::prost::Message)]
     pub struct SavedVersion {

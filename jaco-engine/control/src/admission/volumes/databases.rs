@@ -85,7 +85,12 @@ const SERVERS: &[&str] = &[
     "valkey-server",
 ];
 
-fn is_database_image(image: &str) -> bool {
+/// Returns the directory in which a container tells PostgreSQL to keep its files.
+pub(super) fn find_pgdata(container: &ContainerSpec) -> Option<&str> {
+    container.environment.get("PGDATA")?.as_deref()
+}
+
+pub(super) fn is_database_image(image: &str) -> bool {
     IMAGES.contains(&image.rsplit('/').next().unwrap_or(image))
 }
 
@@ -222,22 +227,22 @@ pub(super) fn has_database_files(
     let target = access.mount.target.as_str();
     let is_below = |paths: &[&str]| paths.iter().any(|path| path_below(target, path).is_some());
     let (_, container) = &document.services[access.service];
-    let configured = container.environment.get("PGDATA");
 
     let name = access.name_storage();
     let mut found = inventories.into_iter().flatten().map(|(_, inventory)| &inventory.volumes);
     is_below(DATA_PATHS)
-        || configured.and_then(Option::as_deref).is_some_and(|path| paths_overlap(path, target))
+        || find_pgdata(container).is_some_and(|path| paths_overlap(path, target))
         || (is_database_image(access.image) && !is_below(OTHER_PATHS))
         || found.any(|volumes| volumes.get(&name).is_some_and(|volume| volume.has_database))
 }
 
-/// Returns whether a writer's image or mount path identifies a well-known database.
+/// Returns whether a writer's image, mount path or `PGDATA` identifies a well-known database.
 #[must_use]
 pub fn is_database_writer(writer: &DataWriter) -> bool {
     let is_below =
         |paths: &[&str]| paths.iter().any(|path| path_below(&writer.target, path).is_some());
     is_below(DATA_PATHS)
+        || writer.pgdata.as_ref().is_some_and(|path| paths_overlap(path, &writer.target))
         || (is_database_image(image_repository(&writer.image)) && !is_below(OTHER_PATHS))
 }
 

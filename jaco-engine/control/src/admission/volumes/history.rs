@@ -2,17 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use jaco_model::model::{DeploymentName, Intent, MountSource, Replica, ServiceName, Timestamp};
+use jaco_model::model::{
+    DeploymentName, DeploymentPhase, Intent, MountSource, Replica, ServiceName, Timestamp, Volume,
+};
 use jaco_state::{
     assignment::depend::has_started,
     seal::Keyring,
     state::{
         DataHistory, DataWriter, RestoreCheck, Rules, SafetyPointPart, SavedVersion, ServiceImages,
-        State, StoredRevision, VolumeRecord,
+        State, StoredRevision, StoredService, VolumeRecord,
     },
 };
 
-use super::access::find_directory;
+use super::{access::find_directory, databases::find_pgdata};
 use crate::admission::deploy::open_container;
 
 /// The numbers of writers and of rejected builds that a history keeps.
@@ -57,9 +59,15 @@ pub fn observe_data(
 
     let mut history = known.cloned().unwrap_or_else(|| DataHistory::new(state, record));
     let observer = Observer { state, keyring, record };
-    for writer in observer.list_writers(now) {
+    let mut services = observer.list_started();
+    if history.writers.is_empty() && services.is_empty() {
+        services = observer.list_resting();
+    }
+    for service in services {
+        let Some(writer) = observer.describe_writer(&service, now) else { continue };
+        history.written_at = history.written_at.max(service.applied_at);
         let last = history.writers.iter().rfind(|last| last.service == writer.service);
-        if last.is_none_or(|last| last.image != writer.image || last.target != writer.target) {
+        if last.is_none_or(|last| *last != DataWriter { since: last.since, ..writer.clone() }) {
             history.writers.push(writer);
         }
     }
@@ -88,48 +96,87 @@ fn drop_oldest_writers(writers: &mut Vec<DataWriter>) {
     }
 }
 
+/// A version of a service that has written to a volume.
+struct WritingService<'a> {
+    name: &'a ServiceName,
+    planned: &'a StoredService,
+    /// The path in its container, if the volume is an anonymous one.
+    anonymous_path: Option<&'a String>,
+    /// The time of its revision.
+    applied_at: Timestamp,
+}
+
 struct Observer<'a> {
     state: &'a State,
     keyring: &'a Keyring,
     record: &'a VolumeRecord,
 }
 
-impl Observer<'_> {
-    fn list_writers(&self, now: Timestamp) -> Vec<DataWriter> {
-        let replicas = list_started_writers(self.state, self.record).into_iter();
+impl<'a> Observer<'a> {
+    /// Lists the services whose replicas have run on the volume, each in its newest version.
+    fn list_started(&self) -> Vec<WritingService<'a>> {
+        let Self { state, record, .. } = *self;
+        let replicas = list_started_writers(state, record).into_iter();
         let newest = BTreeMap::from_iter(replicas.map(|replica| (&replica.id.service, replica)));
-        newest.into_values().filter_map(|replica| self.describe_writer(replica, now)).collect()
+
+        let describe = |replica: &'a Replica| {
+            let revision = state.stored_revision(&replica.id.deployment, replica.revision);
+            let mut anonymous = state.volumes_of_replica(&replica.id);
+            let anonymous = anonymous.find(|row| row.name == record.volume.name);
+            Some(WritingService {
+                name: &replica.id.service,
+                planned: state.service_of_replica(replica)?,
+                anonymous_path: anonymous.map(|row| &row.path),
+                applied_at: revision.map_or(replica.created_at, |revision| revision.at),
+            })
+        };
+        newest.into_values().filter_map(describe).collect()
     }
 
-    fn describe_writer(&self, replica: &Replica, now: Timestamp) -> Option<DataWriter> {
+    /// Lists the services that are stopped or scaled to zero. They stand in for the unknown writers
+    /// of an import or of an earlier release, because they may not run before they are renamed.
+    fn list_resting(&self) -> Vec<WritingService<'a>> {
+        let Volume { name: data, deployment, .. } = &*self.record.volume;
+        let Some(active) = self.state.active_revision(deployment) else { return Vec::new() };
+        let row = self.state.deployment(deployment);
+        let is_stopped = row.is_some_and(|row| row.phase == DeploymentPhase::Stopped);
+
+        let mut resting = Vec::new();
+        for (name, planned) in &active.services {
+            let schedule = &planned.schedule;
+            if (is_stopped || schedule.replicas == 0) && schedule.written_data().contains(&data) {
+                let applied_at = active.at;
+                resting.push(WritingService { name, planned, anonymous_path: None, applied_at });
+            }
+        }
+        resting
+    }
+
+    fn describe_writer(&self, service: &WritingService<'_>, now: Timestamp) -> Option<DataWriter> {
+        let WritingService { planned, anonymous_path, .. } = *service;
         let name = &self.record.volume.name;
-        let planned = self.state.service_of_replica(replica)?;
-        let anonymous = self.state.volumes_of_replica(&replica.id).find(|row| row.name == *name);
         // These have many volumes, none of which is the data of the service.
         let schedule = &planned.schedule;
         if schedule.is_global()
             || schedule.network_address(name).is_some()
-            || (anonymous.is_some() && schedule.replicas > 1)
+            || (anonymous_path.is_some() && schedule.replicas > 1)
         {
             return None;
         }
 
-        let container =
-            open_container(self.state, self.keyring, &replica.id.service, planned).ok()?;
+        let container = open_container(self.state, self.keyring, service.name, planned).ok()?;
         let mount = container.mounts.iter().filter(|mount| !mount.read_only).find(|mount| {
             match &mount.source {
                 MountSource::Volume { name: own, .. } => name == own.as_str(),
                 _ => find_directory(schedule, mount) == Some(name),
             }
         });
-        let target = anonymous
-            .map(|row| &row.path)
-            .or(mount.map(|mount| &mount.target))
-            .cloned()
-            .unwrap_or_default();
+        let target =
+            anonymous_path.or(mount.map(|mount| &mount.target)).cloned().unwrap_or_default();
         Some(DataWriter {
-            service: replica.id.service.clone(),
+            service: service.name.clone(),
             target,
+            pgdata: find_pgdata(&container).map(str::to_owned),
             image: container.image,
             since: now,
         })

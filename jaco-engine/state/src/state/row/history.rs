@@ -19,6 +19,7 @@ impl Row for DataHistory {
             node: self.node.to_string(),
             location: self.location.clone(),
             writers: self.writers.iter().map(Row::write).collect(),
+            written_at: self.written_at.0,
             images: text_keys(&self.images, String::clone),
             revision: self.revision,
             from_commit: self.is_from_commit,
@@ -42,6 +43,7 @@ impl Row for DataHistory {
             node: parse("node", &m.node)?,
             location: m.location,
             writers: m.writers.into_iter().map(Row::read).collect::<Result<_, _>>()?,
+            written_at: Timestamp(m.written_at),
             images: named_keys("images", m.images, Ok)?,
             revision: m.revision,
             is_from_commit: m.from_commit,
@@ -62,13 +64,19 @@ impl Row for DataWriter {
         data_history_row::Writer {
             service: self.service.to_string(),
             target: self.target.clone(),
+            pgdata: self.pgdata.clone(),
             image: self.image.clone(),
             since: self.since.0,
         }
     }
     fn read(m: Self::Message) -> Result<Self, InvalidMessage> {
-        let service = parse("service", &m.service)?;
-        Ok(Self { service, target: m.target, image: m.image, since: Timestamp(m.since) })
+        Ok(Self {
+            service: parse("service", &m.service)?,
+            target: m.target,
+            pgdata: m.pgdata,
+            image: m.image,
+            since: Timestamp(m.since),
+        })
     }
 }
 

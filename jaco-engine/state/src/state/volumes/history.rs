@@ -42,6 +42,9 @@ pub struct DataHistory {
     pub location: String,
     /// The images that have written to it, the oldest first. An image that returns is listed again.
     pub writers: Vec<DataWriter>,
+    /// The time of the newest revision that has written to it. Unlike `position`, it stays when the
+    /// data is moved, deleted or brought back, so it tells which of two volumes was in use later.
+    pub written_at: Timestamp,
     /// The last images of all services of its deployment. Any of them may have migrated a database.
     pub images: ServiceImages,
     /// The revision that has written to it last.
@@ -71,6 +74,8 @@ pub struct DataWriter {
     pub service: ServiceName,
     /// The path at which its container has had the data.
     pub target: String,
+    /// Its variable `PGDATA`, with which PostgreSQL finds its files.
+    pub pgdata: Option<String>,
     /// Its image, with its digest.
     pub image: String,
     /// The time at which its node has first seen it.
@@ -99,6 +104,7 @@ impl DataHistory {
             node: state.node_name(record.volume.node),
             location: record.location(),
             writers: Vec::new(),
+            written_at: Timestamp::default(),
             images: ServiceImages::new(),
             revision: 0,
             is_from_commit: false,
@@ -131,6 +137,7 @@ impl DataHistory {
             return next;
         }
         Self {
+            written_at: self.written_at,
             images: self.images.clone(),
             revision: self.revision,
             is_from_commit: self.is_from_commit,

@@ -1,11 +1,28 @@
 //! Tests the commands that would corrupt or empty a database.
 
-use jaco_client::MoveOptions;
+use jaco_client::{MoveOptions, UndeleteOptions};
 use jaco_model::model::ReplicaState;
+use jaco_state::state::Rules;
 
 use super::*;
 
 impl Shop {
+    async fn with_rows_of_last_release() -> Self {
+        let held = UpgradePlan::Held { seed: 1, deadline: DAY };
+        let shop = Self::start_with_plan(SitePlan::new(1, held)).await;
+        shop.apply(&database(&["data"]), &json!({})).await;
+        shop.write("shop/data", "rows");
+        shop
+    }
+
+    async fn finish_upgrade(&self) {
+        for at in self.site.hosts() {
+            self.site.cluster.client(at).finish_upgrade(&host_name(at)).await.unwrap();
+        }
+        self.wait_until("the upgrade", |state| state.follows(Rules::V0_1_4)).await;
+        self.settle().await;
+    }
+
     async fn scale(&self, service: &str, count: u32) -> Result<(), Error> {
         let counts = [(service.parse().unwrap(), count)].into();
         self.client().scale(&name("shop"), &counts).await?;
@@ -260,10 +277,95 @@ async fn a_deleted_database_does_not_return_without_its_mount_unasked() {
     shop.write("shop/data", "rows");
     shop.delete(false).await;
 
-    for target in [None, Some("/var/lib/postgresql")] {
+    for (target, cause) in [
+        (None, "no longer has shop/data at /data"),
+        (Some("/var/lib/postgresql"), "mount it at /data without `PGDATA`"),
+    ] {
         let refused = shop.try_apply("shop", &with_tables_at(target, None), &json!({}), &[]).await;
-        assert_asks(refused, Hazard::VolumeDetached, "no longer has shop/data at /data");
+        assert_asks(refused, Hazard::VolumeDetached, cause);
     }
     shop.apply(&with_tables_at(Some("/data"), None), &json!({})).await;
     assert_eq!(shop.read("shop/data"), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn data_remembers_where_its_database_has_had_its_files() {
+    let original = with_tables_at(Some("/data"), Some("/data/tables"));
+    let shop = Shop::with(&original, &json!({})).await;
+    shop.write("shop/data", "rows");
+    shop.delete(false).await;
+
+    for (deployment, service, directory) in
+        [("shop", "db", None), ("shop", "db", Some("/data")), ("store", "postgres", Some("/data"))]
+    {
+        let mut compose = with_tables_at(Some("/data"), directory);
+        compose["services"] = json!({service: compose["services"]["db"]});
+        compose["volumes"]["data"] = json!({"name": "jaco_shop_data"});
+        let refused = shop.try_apply(deployment, &compose, &json!({}), &[]).await;
+        assert_asks(refused, Hazard::VolumeDetached, "at /data with `PGDATA=/data/tables`");
+    }
+
+    // The same place in the volume may be at another path of the container.
+    let moved = with_tables_at(Some("/srv"), Some("/srv/tables"));
+    assert!(shop.apply(&moved, &json!({})).await.warnings.is_empty());
+    assert_eq!(shop.read("shop/srv"), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_database_does_not_start_empty_beside_data_that_an_earlier_release_has_left() {
+    let shop = Shop::with_rows_of_last_release().await;
+    shop.delete(false).await;
+    shop.finish_upgrade().await;
+
+    let refused = shop.try_apply("shop", &database(&["tables"]), &json!({}), &[]).await;
+    assert_asks(refused, Hazard::VolumeDetached, "nothing would use the data in shop/data");
+    assert!(shop.apply(&database(&["data", "wal"]), &json!({})).await.warnings.is_empty());
+    assert_eq!(shop.read("shop/data"), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_database_that_rests_during_the_upgrade_gets_its_history() {
+    for is_stopped in [true, false] {
+        let shop = Shop::with_rows_of_last_release().await;
+        if is_stopped {
+            shop.client().stop(&name("shop")).await.unwrap();
+        } else {
+            shop.scale("db", 0).await.unwrap();
+        }
+        shop.settle().await;
+        shop.finish_upgrade().await;
+        shop.delete(false).await;
+
+        let older = images::with_image(database(&["data"]), "postgres:14");
+        let refused = shop.try_apply("shop", &older, &json!({}), &[]).await;
+        assert_asks(refused, Hazard::ImageDowngraded, "to which postgres:15 has written");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn neither_a_move_nor_the_trash_changes_which_volume_has_the_later_data() {
+    let with_volume = |key: &str| {
+        let mut compose = database(&[key]);
+        compose["services"]["db"]["volumes"] = json!([format!("{key}:/data")]);
+        compose
+    };
+    for is_trashed in [true, false] {
+        let shop = Shop::with(&with_volume("old"), &json!({})).await;
+        shop.write("shop/data", "old rows");
+        shop.confirm(&with_volume("new"), &json!({}), Hazard::VolumeDetached).await;
+        shop.write("shop/data", "new rows");
+
+        shop.delete(is_trashed).await;
+        let old = shop.volume("shop/old");
+        if is_trashed {
+            shop.finish(old.start_undelete(&UndeleteOptions::new()).await).await;
+        } else {
+            shop.finish(old.start_move(&MoveOptions::new()).await).await;
+        }
+
+        let refused = shop.try_apply("shop", &with_volume("old"), &json!({}), &[]).await;
+        assert_asks(refused, Hazard::VolumeDetached, "it has since written to shop/new");
+        shop.apply(&with_volume("new"), &json!({})).await;
+        assert_eq!(shop.read("shop/data"), "new rows");
+    }
 }

@@ -108,7 +108,11 @@ impl Shop {
     }
 
     async fn start_with_seed(seed: u64) -> Self {
-        let plan = SitePlan { has_forge: true, ..SitePlan::new(seed, UpgradePlan::Finished) };
+        Self::start_with_plan(SitePlan::new(seed, UpgradePlan::Finished)).await
+    }
+
+    async fn start_with_plan(plan: SitePlan) -> Self {
+        let plan = SitePlan { has_forge: true, ..plan };
         let shop = Self { site: Site::start(plan).await };
         shop.wait_until("a whole cluster", |_| shop.site.is_whole()).await;
 

@@ -1,14 +1,15 @@
 //! Finds writers that would start on empty or older storage, although other data exists for them.
 
 use jaco_model::model::{
-    CopyRole, DeploymentName, Hazard, Identity, StorageName, VolumeCopy, image_repository,
+    CopyRole, DeploymentName, Hazard, Identity, StorageName, VolumeCopy, VolumeKind,
+    image_repository,
 };
 use jaco_state::state::{DataHistory, DataWriter, VolumeRecord, is_host_path};
 
 use super::{Comparison, Finding};
 use crate::admission::{
     VisibleDeployments,
-    volumes::{access::DataAccess, owners::may_read_copy},
+    volumes::{access::DataAccess, databases::has_database_files, owners::may_read_copy},
 };
 
 /// The reasons why the data of another deployment is about to have no writer.
@@ -52,6 +53,7 @@ impl<'a> Comparison<'a> {
         let namesake = self.check_namesake(name).filter(|_| !is_host_path(name));
         namesake
             .or_else(|| self.check_own_data(access))
+            .or_else(|| self.check_data_without_history(access))
             .or_else(|| self.check_other_deployments_data(access))
     }
 
@@ -159,7 +161,7 @@ impl<'a> Comparison<'a> {
                 alike.push((history, writer));
             }
         }
-        alike.sort_by_key(|(history, _)| std::cmp::Reverse(history.position));
+        alike.sort_by_key(|(history, _)| std::cmp::Reverse((history.written_at, history.position)));
         alike
     }
 
@@ -223,10 +225,35 @@ impl<'a> Comparison<'a> {
         })
     }
 
+    /// Finds data that a deleted deployment has left, and whose writer is unknown, as after a
+    /// deletion by an earlier release. Any new volume may be meant to replace it.
+    fn check_data_without_history(&self, access: &DataAccess<'_>) -> Option<Finding> {
+        if self.active.is_some() {
+            return None;
+        }
+        let own = self.state.volumes_of(self.deployment);
+        let unused = own.filter(|volume| !volume.removing && self.is_left_unused(&volume.name));
+        let record =
+            unused.filter_map(|volume| self.find_valuable(&volume.name)).find(|record| {
+                self.state.data_history(&record.data_lineage()).is_none()
+                    && self.state.volume_kind(record) != VolumeKind::Anonymous
+                    && self.state.volume_users(record).next().is_none()
+            })?;
+
+        let message = format!(
+            "{} starts empty, although nothing would use the data in {}",
+            self.describe(&access.name_storage()),
+            self.state.volume_id(record)
+        );
+        let hint = format!("if it replaces that, {}", self.suggest_mount(access, record));
+        let is_database = has_database_files(self.next, access, None);
+        Some(Finding::new(is_database, Hazard::VolumeDetached, message, hint))
+    }
+
     /// Finds a volume to which a service has written after the one to which it returns.
     fn check_newer_data(&self, access: &DataAccess<'_>, record: &VolumeRecord) -> Option<Finding> {
         let own = self.state.data_history(&record.data_lineage())?;
-        let is_later = |other: &&DataHistory| other.position > own.position;
+        let is_later = |other: &&DataHistory| other.written_at > own.written_at;
         // A deployment that still exists may share this volume, and keep others to itself.
         let owner = &record.volume.deployment;
         let previous = if self.state.deployment(owner).is_none() { owner } else { self.deployment };

@@ -136,6 +136,7 @@ impl<'a> Comparison<'a> {
                 None => findings.extend(self.find_detached_data()),
             }
             findings.extend(self.find_passed_over_data());
+            findings.extend(self.find_misplaced_tables());
             findings.extend(self.find_unfit_images());
         }
         // Only an apply sets the rules of volumes. A rollback merely strengthens them.

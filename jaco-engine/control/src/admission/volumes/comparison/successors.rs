@@ -113,7 +113,7 @@ impl Comparison<'_> {
     /// Finds the data of a deleted deployment whose writer returns without a mount at its path.
     fn check_kept_data(&self) -> Vec<Finding> {
         let mut histories = Vec::from_iter(self.state.list_histories_of(self.deployment));
-        histories.sort_by_key(|history| history.position);
+        histories.sort_by_key(|history| history.written_at);
 
         // An anonymous volume may have taken the place of a mount that was removed earlier.
         let mut last_at_path = BTreeMap::new();
@@ -137,7 +137,13 @@ impl Comparison<'_> {
         let record = self.find_valuable(name)?;
         let is_covered = container.mounts.iter().any(|mount| mount.target == *target);
         let is_anonymous = self.state.volume_kind(record) == VolumeKind::Anonymous;
-        if is_covered || is_anonymous || target.is_empty() || self.is_preview() {
+        // `find_misplaced_tables` knows whether a database finds its files at another path.
+        let is_remounted = is_database_writer(writer)
+            && self
+                .after
+                .iter()
+                .any(|new| new.service == service && new.writes() && new.name_storage() == *name);
+        if is_covered || is_remounted || is_anonymous || target.is_empty() || self.is_preview() {
             return None;
         }
 

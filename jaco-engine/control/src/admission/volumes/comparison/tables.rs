@@ -1,12 +1,23 @@
 //! Finds databases that keep their volume, but would look for their files at another place in it.
 
-use jaco_model::model::{DeploymentDefinition, Hazard, path_below};
+use jaco_model::model::{DeploymentDefinition, Hazard, image_repository, path_below};
+use jaco_state::state::DataWriter;
 
 use super::{Comparison, Finding, RevisionCause};
-use crate::admission::volumes::{access::DataAccess, databases::has_database_files};
+use crate::admission::volumes::{
+    access::DataAccess,
+    databases::{find_pgdata, has_database_files, is_database_writer, starts_database},
+};
 
 /// The directory of PostgreSQL's files in its official image, unless `PGDATA` names another.
 const DEFAULT_PGDATA: &str = "/var/lib/postgresql/data";
+
+/// The mount of a database's volume, and the setting with which it finds its files there.
+#[derive(Clone, Copy)]
+struct TableMount<'a> {
+    target: &'a str,
+    pgdata: Option<&'a str>,
+}
 
 /// The place at which a database expects its files.
 #[derive(PartialEq, Eq)]
@@ -17,13 +28,20 @@ enum TablePlace<'a> {
     AtTarget(&'a str),
 }
 
-impl<'a> TablePlace<'a> {
-    fn find(document: &'a DeploymentDefinition, access: &DataAccess<'a>) -> Self {
+impl<'a> TableMount<'a> {
+    fn from_access(document: &'a DeploymentDefinition, access: &DataAccess<'a>) -> Self {
         let (_, container) = &document.services[access.service];
-        let configured = container.environment.get("PGDATA").and_then(Option::as_deref);
-        let directory = configured.unwrap_or(DEFAULT_PGDATA).trim_end_matches('/');
-        let target = access.mount.target.trim_end_matches('/');
-        path_below(directory, target).map_or(Self::AtTarget(target), Self::InVolume)
+        Self { target: &access.mount.target, pgdata: find_pgdata(container) }
+    }
+
+    fn from_writer(writer: &'a DataWriter) -> Self {
+        Self { target: &writer.target, pgdata: writer.pgdata.as_deref() }
+    }
+
+    fn locate_tables(self) -> TablePlace<'a> {
+        let directory = self.pgdata.unwrap_or(DEFAULT_PGDATA).trim_end_matches('/');
+        let target = self.target.trim_end_matches('/');
+        path_below(directory, target).map_or(TablePlace::AtTarget(target), TablePlace::InVolume)
     }
 }
 
@@ -35,23 +53,60 @@ impl Comparison<'_> {
         old: &DataAccess<'_>,
         kept: &[&DataAccess<'_>],
     ) -> Option<Finding> {
-        let place = TablePlace::find(active, old);
-        let stays = kept.iter().any(|new| TablePlace::find(self.next, new) == place);
-        if stays || !has_database_files(active, old, self.facts.inventories.as_ref()) {
+        if !has_database_files(active, old, self.facts.inventories.as_ref()) {
+            return None;
+        }
+        self.compare_places(TableMount::from_access(active, old), kept)
+    }
+
+    /// Checks the data that the active revision does not mount against its last writers, as after a
+    /// deletion or under another deployment's name.
+    pub(super) fn find_misplaced_tables(&self) -> Vec<Finding> {
+        let is_new = |access: &&DataAccess<'_>| !self.before.iter().any(|old| old.overlaps(access));
+        let written = self.after.iter().filter(|access| access.writes()).filter(is_new);
+        written.filter_map(|access| self.check_remembered_tables(access)).collect()
+    }
+
+    fn check_remembered_tables(&self, access: &DataAccess<'_>) -> Option<Finding> {
+        let name = access.name_storage();
+        let history = self.state.data_history(&self.state.used_volume(&name)?.data_lineage())?;
+        let mut writers = history.writers.iter().filter(|writer| is_database_writer(writer));
+        let writer = writers.rfind(|writer| self.continues(access, writer))?;
+
+        // A service may mount several parts of a volume.
+        let is_sibling =
+            |new: &&DataAccess<'_>| new.service == access.service && new.name_storage() == name;
+        let kept = Vec::from_iter(self.after.iter().filter(is_sibling));
+        self.compare_places(TableMount::from_writer(writer), &kept)
+    }
+
+    /// Returns whether an access is that of an earlier writer, or of its server under a new name.
+    fn continues(&self, access: &DataAccess<'_>, writer: &DataWriter) -> bool {
+        let (_, container) = &self.next.services[access.service];
+        let is_same_server =
+            starts_database(container) && access.image == image_repository(&writer.image);
+        !writer.target.is_empty() && (*access.service == writer.service || is_same_server)
+    }
+
+    fn compare_places(&self, old: TableMount<'_>, kept: &[&DataAccess<'_>]) -> Option<Finding> {
+        let mut next = kept.iter().map(|new| TableMount::from_access(self.next, new));
+        if self.is_preview() || next.any(|new| new.locate_tables() == old.locate_tables()) {
             return None;
         }
 
-        let name = old.name_storage();
-        self.find_valuable(&name).filter(|_| !self.is_preview())?;
+        let access = kept.first()?;
+        let name = access.name_storage();
+        self.find_valuable(&name)?;
         let message = format!(
             "{} would look for its files at another place in {}, and may start empty",
-            kept.first()?.service,
+            access.service,
             self.describe(&name)
         );
-        let hint = format!(
-            "keep the mount at {} and `PGDATA` as they are, or move the files first",
-            old.mount.target
-        );
+        let setting = old
+            .pgdata
+            .map_or("without `PGDATA`".to_owned(), |path| format!("with `PGDATA={path}`"));
+        let hint =
+            format!("mount it at {} {setting} as before, or move the files first", old.target);
         let is_harmful = self.cause != RevisionCause::Rollback;
         Some(Finding::new(is_harmful, Hazard::VolumeDetached, message, hint))
     }
