@@ -15,6 +15,7 @@ mod inventory;
 mod locate;
 mod mounts;
 mod named;
+mod newer_files;
 pub(super) mod owners;
 mod recovery;
 mod reinstate;
@@ -26,6 +27,7 @@ pub(super) mod transfer_options;
 pub(super) mod transfer_review;
 pub(super) mod transfers;
 pub(super) mod trash;
+mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 

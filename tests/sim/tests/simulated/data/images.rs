@@ -1,6 +1,6 @@
 //! Tests what data remembers of its images, through deletions, rollbacks and restored clusters.
 
-use jaco_client::{DataRollbackOptions, MoveOptions, UndeleteOptions, UpdateOptions};
+use jaco_client::{CloneOptions, DataRollbackOptions, MoveOptions, UndeleteOptions, UpdateOptions};
 use jaco_model::model::{CopyRole, Digest};
 use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest, testing::Op};
 
@@ -153,6 +153,44 @@ async fn an_older_database_asks_before_it_starts_on_newer_data() {
     shop.delete(false).await;
     shop.confirm(&old, &json!({}), Hazard::ImageDowngraded).await;
     assert!(shop.apply(&old, &json!({})).await.warnings.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_older_database_asks_before_it_gets_a_backup_or_a_copy_of_newer_data() {
+    let shop = Shop::with_rows().await;
+    shop.apply_saved(&with_image(database_of(&["data"]), "acme/postgres:16")).await;
+    shop.write(DATA, "converted");
+    shop.back_up(DATA).await;
+    shop.roll_back_with_data().await;
+
+    let copy = shop.find_copy_with("converted").await;
+    let message = "files that acme/postgres:16 has written, but db runs acme/postgres:15";
+    for options in [RestoreOptions::new(), RestoreOptions::new().with_copy(copy.id)] {
+        let refused = shop.volume(DATA).start_restore(&options).await;
+        assert_asks(refused.map(drop), Hazard::ImageDowngraded, message);
+    }
+    assert_eq!(shop.read(DATA), "rows");
+
+    let options = RestoreOptions::new().with_allowed([Hazard::ImageDowngraded]);
+    shop.finish(shop.volume(DATA).start_restore(&options).await).await;
+    assert_eq!(shop.read(DATA), "converted");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_asks_only_if_its_database_is_older_than_the_data() {
+    let shop = Shop::with_rows().await;
+    shop.apply_saved(&with_image(database_of(&["data"]), "acme/postgres:16")).await;
+    shop.write(DATA, "converted");
+    shop.try_apply("stage", &database_of(&["data"]), &json!({}), &[]).await.unwrap();
+    shop.settle().await;
+
+    let stage = shop.volume("stage/data");
+    let refused = stage.start_clone_from(DATA, &CloneOptions::new()).await;
+    assert_asks(refused.map(drop), Hazard::ImageDowngraded, "apply stage with acme/postgres:16");
+
+    let earlier = CloneOptions::new().with_copy(shop.find_copy_with("rows").await.id);
+    shop.finish(stage.start_clone_from(DATA, &earlier).await).await;
+    assert_eq!(shop.read("stage/data"), "rows");
 }
 
 #[tokio::test(start_paused = true)]
