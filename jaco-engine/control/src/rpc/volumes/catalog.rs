@@ -146,7 +146,18 @@ fn choose_among(
         } else {
             ErrorSubcode::BackupUnavailable
         };
-        return Err(refuse(subcode, format!("{id} has no {noun}{until}")));
+        let error = refuse(subcode, format!("{id} has no {noun}{until}"));
+        if subcode != ErrorSubcode::BackupNotFound || query.at.is_some() || query.is_dump {
+            return Err(error);
+        }
+
+        // The list of its backups would be empty.
+        let hint = if state.used_volume(&name).is_some() {
+            "`jaco volume copies` lists other earlier data, if there is any"
+        } else {
+            "no volume has that name either; `jaco volume backups` lists all backups"
+        };
+        return Err(error.with("hint", hint));
     };
 
     if let Some(recorded) = recorded

@@ -147,7 +147,9 @@ impl TransferService {
             Some(first) => first.warnings.append(&mut warnings),
             None if request.lost => {}
             None => {
-                let message = format!("no volume of {deployment} has such a backup");
+                let until = request.at.map(|at| format!(" up to {}", Timestamp(at)));
+                let message =
+                    format!("no volume of {deployment} has a backup{}", until.unwrap_or_default());
                 return Err(ApiError::from_subcode(ErrorSubcode::BackupNotFound, message)
                     .with("hint", "`jaco volume backups` lists them"));
             }

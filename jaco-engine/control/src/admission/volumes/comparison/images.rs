@@ -106,8 +106,7 @@ impl Comparison<'_> {
         let hint = if self.state.find_safety_point(self.deployment, None).is_some() {
             format!("`jaco rollback {} --with-data` takes the data back too", self.deployment)
         } else {
-            "if the newer version has converted the data, keep it, or restore a backup too"
-                .to_owned()
+            format!("use {newer}, or restore data from before it")
         };
         Some(Finding::new(is_harmful, Hazard::ImageDowngraded, message, hint))
     }
