@@ -4,7 +4,7 @@ use jaco_manifest::Diagnostic;
 use jaco_model::model::{CopyRole, Hazard, VolumeRef};
 use jaco_state::state::{InstantGroup, State, StorageCondition, Transfer, TransferOperation};
 
-use super::newer_files::find_newer_files;
+use super::installed_data::find_unfit_data;
 
 /// Returns the warnings and hazards of a plan.
 pub(crate) fn review_transfer(state: &State, transfer: &Transfer) -> Vec<Diagnostic> {
@@ -33,7 +33,7 @@ pub(crate) fn review_transfer(state: &State, transfer: &Transfer) -> Vec<Diagnos
     if transfer.operation.is_move() || transfer.operation.is_recovery() {
         review.check_place_of_backups();
     }
-    review.warnings.extend(find_newer_files(state, transfer));
+    review.warnings.extend(find_unfit_data(state, transfer));
     review.warnings
 }
 

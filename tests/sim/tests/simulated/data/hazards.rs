@@ -1,6 +1,6 @@
 //! Tests the commands that would corrupt or empty a database.
 
-use jaco_client::{MoveOptions, UndeleteOptions};
+use jaco_client::{CloneOptions, MoveOptions, UndeleteOptions};
 use jaco_model::model::ReplicaState;
 use jaco_state::state::Rules;
 
@@ -367,5 +367,35 @@ async fn neither_a_move_nor_the_trash_changes_which_volume_has_the_later_data() 
         assert_asks(refused, Hazard::VolumeDetached, "it has since written to shop/new");
         shop.apply(&with_volume("new"), &json!({})).await;
         assert_eq!(shop.read("shop/data"), "new rows");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_asks_before_its_database_would_miss_the_files() {
+    let shop = Shop::with(&with_tables_at(Some("/data"), Some("/data/tables")), &json!({})).await;
+    shop.write("shop/data", "rows");
+    let stage = with_tables_at(Some("/data"), Some("/data"));
+    shop.try_apply("stage", &stage, &json!({}), &[]).await.unwrap();
+    shop.settle().await;
+
+    let data = shop.volume("stage/data");
+    let refused = data.start_clone_from("shop/data", &CloneOptions::new()).await;
+    assert_asks(refused.map(drop), Hazard::VolumeDetached, "at /data with `PGDATA=/data/tables`");
+
+    let alike = with_tables_at(Some("/data"), Some("/data/tables"));
+    shop.try_apply("stage", &alike, &json!({}), &[]).await.unwrap();
+    shop.settle().await;
+    shop.finish(data.start_clone_from("shop/data", &CloneOptions::new()).await).await;
+    assert_eq!(shop.read("stage/data"), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_without_a_backup_tells_a_mistyped_name_from_a_volume() {
+    let shop = Shop::with(&database(&["data"]), &json!({})).await;
+
+    for (id, hint) in [("shop/data", "jaco volume copies"), ("shop/dta", "no volume has that name")]
+    {
+        let error = shop.volume(id).plan_restore(&RestoreOptions::new()).await.unwrap_err();
+        assert!(format!("{error:?}").contains(hint), "{error:?}");
     }
 }

@@ -1,49 +1,14 @@
 //! Finds databases that keep their volume, but would look for their files at another place in it.
 
-use jaco_model::model::{DeploymentDefinition, Hazard, image_repository, path_below};
+use jaco_model::model::{DeploymentDefinition, Hazard, image_repository};
 use jaco_state::state::DataWriter;
 
 use super::{Comparison, Finding, RevisionCause};
 use crate::admission::volumes::{
     access::DataAccess,
-    databases::{find_pgdata, has_database_files, is_database_writer, starts_database},
+    databases::{has_database_files, is_database_writer, starts_database},
+    table_mount::TableMount,
 };
-
-/// The directory of PostgreSQL's files in its official image, unless `PGDATA` names another.
-const DEFAULT_PGDATA: &str = "/var/lib/postgresql/data";
-
-/// The mount of a database's volume, and the setting with which it finds its files there.
-#[derive(Clone, Copy)]
-struct TableMount<'a> {
-    target: &'a str,
-    pgdata: Option<&'a str>,
-}
-
-/// The place at which a database expects its files.
-#[derive(PartialEq, Eq)]
-enum TablePlace<'a> {
-    /// At this path within the volume.
-    InVolume(&'a str),
-    /// Its own settings decide, so the volume must stay at this path of the container.
-    AtTarget(&'a str),
-}
-
-impl<'a> TableMount<'a> {
-    fn from_access(document: &'a DeploymentDefinition, access: &DataAccess<'a>) -> Self {
-        let (_, container) = &document.services[access.service];
-        Self { target: &access.mount.target, pgdata: find_pgdata(container) }
-    }
-
-    fn from_writer(writer: &'a DataWriter) -> Self {
-        Self { target: &writer.target, pgdata: writer.pgdata.as_deref() }
-    }
-
-    fn locate_tables(self) -> TablePlace<'a> {
-        let directory = self.pgdata.unwrap_or(DEFAULT_PGDATA).trim_end_matches('/');
-        let target = self.target.trim_end_matches('/');
-        path_below(directory, target).map_or(TablePlace::AtTarget(target), TablePlace::InVolume)
-    }
-}
 
 impl Comparison<'_> {
     /// Checks a writer's access against the next ones of its service to the same data.
@@ -102,11 +67,7 @@ impl Comparison<'_> {
             access.service,
             self.describe(&name)
         );
-        let setting = old
-            .pgdata
-            .map_or("without `PGDATA`".to_owned(), |path| format!("with `PGDATA={path}`"));
-        let hint =
-            format!("mount it at {} {setting} as before, or move the files first", old.target);
+        let hint = format!("mount it {old} as before, or move the files first");
         let is_harmful = self.cause != RevisionCause::Rollback;
         Some(Finding::new(is_harmful, Hazard::VolumeDetached, message, hint))
     }
