@@ -76,7 +76,7 @@ impl NodeObservations {
         changes
     }
 
-    /// Forgets all reports. Those of an earlier term would pass for the newest ones, although
+    /// Forgets all reports. An earlier term's reports would otherwise count as current, although
     /// another leader may have seen the opposite since.
     pub(super) fn clear(&self) {
         *self.traffic.lock_anyway() = TrafficHistory::default();

@@ -1,5 +1,5 @@
-//! Finds transfers that would give a database files that it cannot use: those of a newer version,
-//! or those that lie at another place in the volume. Pure.
+//! Finds transfers that would install unusable database files: a newer version has written them,
+//! or they are in another directory of the volume than the database expects. Pure.
 
 use std::{cmp::Ordering, collections::BTreeMap};
 

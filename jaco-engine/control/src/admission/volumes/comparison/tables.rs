@@ -45,7 +45,7 @@ impl Comparison<'_> {
         self.compare_places(TableMount::from_writer(writer), &kept)
     }
 
-    /// Returns whether an access is that of an earlier writer, or of its server under a new name.
+    /// Returns whether an access belongs to an earlier writer, which may have been renamed.
     fn continues(&self, access: &DataAccess<'_>, writer: &DataWriter) -> bool {
         let (_, container) = &self.next.services[access.service];
         let is_same_server =
