@@ -80,8 +80,8 @@ fn check_versions(state: &State, installed: &VolumeRef, authors: &[&str]) -> Opt
     state.services_in_force().find_map(|(deployment, service, planned)| {
         let image = planned.schedule.image.as_str();
         let program = image_repository(image);
-        let writes = planned.schedule.written_data().contains(&&installed.name);
-        if !writes || !is_database_image(program) {
+        let written = state.list_written_data(deployment, service, &planned.schedule);
+        if !written.contains(&&installed.name) || !is_database_image(program) {
             return None;
         }
 

@@ -177,6 +177,21 @@ async fn an_older_database_asks_before_it_gets_a_backup_or_a_copy_of_newer_data(
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_database_on_an_anonymous_volume_asks_before_it_gets_newer_data() {
+    let shop = Shop::with_rows().await;
+    shop.apply_saved(&with_image(database_of(&["data"]), "acme/postgres:16")).await;
+    let stage = json!({"services": {"db": {"image": "acme/postgres:15", "volumes": ["/data"]}}});
+    shop.try_apply("stage", &stage, &json!({}), &[]).await.unwrap();
+    shop.settle().await;
+
+    let state = shop.site.state();
+    let record = state.volume_records().find(|record| record.volume.deployment == name("stage"));
+    let anonymous = shop.volume(&state.volume_id(record.unwrap()));
+    let refused = anonymous.start_clone_from(DATA, &CloneOptions::new()).await;
+    assert_asks(refused.map(drop), Hazard::ImageDowngraded, "apply stage with acme/postgres:16");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_clone_asks_only_if_its_database_is_older_than_the_data() {
     let shop = Shop::with_rows().await;
     shop.apply_saved(&with_image(database_of(&["data"]), "acme/postgres:16")).await;
