@@ -120,6 +120,10 @@ impl QuietFiles {
         Ok(Some(files))
     }
 
+    pub(crate) fn count(&self) -> usize {
+        self.inodes.values().map(Vec::len).sum()
+    }
+
     /// Returns whether a capture leaves out an inode. If a new file has reused its number, the
     /// quiet one is gone, and [`are_unchanged`](Self::are_unchanged) notices that.
     pub(crate) fn hides(&self, root: &OsStr, inode: u64) -> bool {

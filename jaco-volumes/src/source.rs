@@ -5,7 +5,10 @@ use std::{
     fs::{self, File},
     io::{self, Read, Seek as _, Write},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::Instant,
 };
 
@@ -21,6 +24,9 @@ use crate::{
     walk::{Roots, StampPolicy, TreeWalk, WalkedEntry},
     worker::Cancellation,
 };
+
+/// The file that keeps the index of the last sent pass while a capture replaces the index.
+const SENT_INDEX: &str = "sent";
 
 /// The role of a pass over the files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,6 +77,9 @@ pub struct CopySource {
     handshake: Handshake,
     pass: Option<PassState>,
     omission: Option<Omission>,
+    /// The number of entries that the latest walk has found so far.
+    entries: Arc<AtomicUsize>,
+    entries_before_capture: usize,
     cancellation: Cancellation,
 }
 
@@ -96,6 +105,8 @@ impl CopySource {
             handshake: Handshake::Greeting,
             pass: None,
             omission: None,
+            entries: Arc::default(),
+            entries_before_capture: 0,
             cancellation: Cancellation::default(),
         })
     }
@@ -139,9 +150,28 @@ impl CopySource {
             return Ok(true);
         }
 
+        self.discard_capture()?;
+        Ok(false)
+    }
+
+    /// Returns whether the capture has fewer entries than the pass before it. Somebody may then be
+    /// in the middle of deleting the roots.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_shrunk(&self) -> bool {
+        let omitted = self.omission.as_ref().map_or(0, |omission| omission.files.count());
+        self.entries.load(Ordering::Relaxed) + omitted < self.entries_before_capture
+    }
+
+    /// Forgets a capture of which nothing has been sent.
+    ///
+    /// # Errors
+    /// Fails without a capture, or if the cache cannot be written.
+    #[doc(hidden)]
+    pub fn discard_capture(&mut self) -> Result<()> {
         self.pass = None;
         self.omission = None;
-        Ok(false)
+        Ok(fs::rename(self.cache.join(SENT_INDEX), self.index())?)
     }
 
     /// Begins the final pass, and saves what it needs on the local disk, so that applications may
@@ -155,6 +185,10 @@ impl CopySource {
         if !matches!((&self.handshake, &self.pass), (Handshake::Done, None)) {
             return Err(CopyError::Protocol("a capture must follow a pass"));
         }
+
+        self.entries_before_capture = self.entries.load(Ordering::Relaxed);
+        self.directory.remove(SENT_INDEX)?;
+        fs::hard_link(self.index(), self.cache.join(SENT_INDEX))?;
 
         match self.clone_changed_files(deadline) {
             Ok(diff) => {
@@ -263,7 +297,19 @@ impl CopySource {
             .map_or_else(|| self.index(), |omission| omission.files.watched_index.clone())
     }
 
-    fn walk(&self, kind: PassKind) -> io::Result<TreeWalk> {
+    /// Begins a walk that counts its entries.
+    fn walk(
+        &self,
+        kind: PassKind,
+    ) -> io::Result<impl Iterator<Item = Result<WalkedEntry>> + Send + use<>> {
+        let entries = Arc::clone(&self.entries);
+        entries.store(0, Ordering::Relaxed);
+        Ok(self.plan_walk(kind)?.inspect(move |_| {
+            entries.fetch_add(1, Ordering::Relaxed);
+        }))
+    }
+
+    fn plan_walk(&self, kind: PassKind) -> io::Result<TreeWalk> {
         let walk = TreeWalk::new(self.roots.clone(), &self.cache);
         if let Some(omission) = &self.omission {
             return walk.without(Arc::clone(&omission.files));
@@ -389,5 +435,6 @@ impl CopySource {
 impl Drop for CopySource {
     fn drop(&mut self) {
         let _ = self.directory.remove("clones");
+        let _ = self.directory.remove(SENT_INDEX);
     }
 }

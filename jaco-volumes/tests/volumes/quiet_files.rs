@@ -72,6 +72,24 @@ fn a_change_of_a_file_that_was_left_out_voids_the_capture() {
 }
 
 #[test]
+fn a_capture_that_has_lost_files_can_be_repeated() {
+    for (fixture, watched_files) in prepare::<2>().iter().zip([0, 10]) {
+        let mut ends = fixture.open();
+        for (script, has_shrunk) in [("rm flat/hard", true), ("", false), ("touch new", false)] {
+            pass(&mut ends, PassKind::Preliminary).unwrap();
+            ends.0.narrow_capture(watched_files).unwrap();
+            fixture.run(script);
+            ends.0.capture(in_a_minute()).unwrap();
+            assert_eq!(ends.0.has_shrunk(), has_shrunk, "{script} with {watched_files}");
+            ends.0.discard_capture().unwrap();
+        }
+
+        pass(&mut ends, PassKind::Final).unwrap();
+        fixture.assert_same("mirror/data/v");
+    }
+}
+
+#[test]
 fn a_volume_with_few_files_is_captured_whole() {
     let [fixture] = prepare();
     let mut ends = fixture.open();

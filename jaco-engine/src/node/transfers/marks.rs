@@ -308,10 +308,13 @@ impl NodeTransfers {
         for volume in volumes {
             let record = state.volume_record(&volume.name, self.membership.id);
             if record.is_some_and(|record| record.condition == StorageCondition::Missing) {
-                let node = &self.api.node;
-                return Err(TransferError::fail(format!("{} is missing on {node}", volume.id)));
+                return Err(self.report_missing(volume));
             }
         }
         Ok(())
+    }
+
+    pub(super) fn report_missing(&self, volume: &VolumeRef) -> TransferError {
+        TransferError::fail(format!("{} is missing on {}", volume.id, self.api.node))
     }
 }

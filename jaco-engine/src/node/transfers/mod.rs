@@ -26,6 +26,7 @@ mod last_write;
 pub(super) mod mark_file;
 mod marks;
 mod needs;
+mod origin;
 mod outages;
 mod phase_log;
 mod progress;

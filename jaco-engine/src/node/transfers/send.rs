@@ -15,7 +15,7 @@ use jaco_state::{
     command::TransferEvent,
     state::{CopyOrigin, SafetyStage, State, Transfer},
 };
-use jaco_volumes::{CopySource, PassKind, Roots};
+use jaco_volumes::{CopySource, Mirror, PassKind};
 use tokio::{
     sync::mpsc,
     time::{Instant, timeout},
@@ -26,6 +26,7 @@ use super::{
     NodeTransfers,
     error::TransferError,
     files::FileWorker,
+    origin::OpenOrigin,
     progress::ProgressTable,
     step::{LastPass, SendPlan},
     store::name_cache,
@@ -39,6 +40,9 @@ const SMALL_PASS_BYTES: u64 = 32 << 20;
 const WATCHED_FILES: usize = 5000;
 /// The number of such pauses before one that examines all files.
 const MAX_NARROW_PAUSES: usize = 2;
+/// The number of pauses that a standing copy repeats because files are vanishing. The application
+/// itself may be deleting them.
+const MAX_SHRUNK_PAUSES: usize = 3;
 const MAX_STOP_TIME: Duration = Duration::from_hours(1);
 const CATCH_UP_INTERVAL: Duration = Duration::from_secs(30);
 const MAX_QUEUED_MESSAGES: usize = 4;
@@ -67,6 +71,7 @@ struct CopySession {
     source: FileWorker<CopySource>,
     requests: mpsc::Sender<Bytes>,
     responses: VolumeChunks,
+    origin: OpenOrigin,
 }
 
 /// Returns the next response of a mirror.
@@ -92,6 +97,10 @@ impl CopySession {
             self.source.run(move |source| source.capture(std::time::Instant::now() + limit)).await;
         self.source.is_urgent = false;
         captured
+    }
+
+    async fn has_shrunk(&mut self) -> Result<bool, TransferError> {
+        self.source.run(|source| Ok(source.has_shrunk())).await
     }
 
     async fn send_captured(&mut self) -> Result<u64, TransferError> {
@@ -134,6 +143,11 @@ impl CopySession {
         });
         let sending = async {
             let Some(message) = reading.await? else { return Ok(None) };
+            // The passes have read by path, so they may have seen something other than the data.
+            if message.needs_response && Mirror::is_commit(&message.bytes) {
+                self.origin.check()?;
+            }
+
             let bytes = message.bytes.len() as u64;
             if self.requests.send(message.bytes.into()).await.is_err() {
                 // The other branch is about to receive the reason.
@@ -174,7 +188,7 @@ impl NodeTransfers {
 
         let origin = self.open_origin(&transfer.volumes, &plan.origin).await?;
         let store = self.open_store().await?;
-        let session = &mut self.open_session(transfer, origin.roots.clone(), &store).await?;
+        let session = &mut self.open_session(transfer, origin, &store).await?;
         for _ in 0..MAX_PRELIMINARY_PASSES {
             if session.send_pass(PassKind::Preliminary).await? < SMALL_PASS_BYTES {
                 break;
@@ -245,13 +259,13 @@ impl NodeTransfers {
         transfer: &Transfer,
         phase: PhaseStart,
     ) -> Result<TransferEvent, TransferError> {
-        let (roots, store) = if self.is_engine_down(&self.state()) {
-            self.recall_directories(&transfer.volumes)?
+        let (origin, store) = if self.is_engine_down(&self.state()) {
+            (self.recall_origin(&transfer.volumes)?, self.recall_directory(&self.name_store())?)
         } else {
             let origin = CopyOrigin::Volumes(transfer.consistency);
-            (self.open_origin(&transfer.volumes, &origin).await?.roots, self.open_store().await?)
+            (self.open_origin(&transfer.volumes, &origin).await?, self.open_store().await?)
         };
-        let session = &mut self.open_session(transfer, roots, &store).await?;
+        let session = &mut self.open_session(transfer, origin, &store).await?;
         session.source.is_urgent = true;
 
         session.send_pass(PassKind::Preliminary).await?;
@@ -268,6 +282,9 @@ impl NodeTransfers {
         if !is_still {
             return Err(TransferError::fail("a container has begun to write to the data"));
         }
+        if session.has_shrunk().await? {
+            return Err(TransferError::fail("a program on the host is deleting the data"));
+        }
 
         session.send_captured().await?;
         let timing = CopyTiming { instant, pause: Duration::ZERO };
@@ -277,10 +294,11 @@ impl NodeTransfers {
     async fn open_session(
         &self,
         transfer: &Transfer,
-        roots: Roots,
+        origin: OpenOrigin,
         store: &Path,
     ) -> Result<CopySession, TransferError> {
         let cache = store.join(name_cache(&transfer.copy));
+        let roots = origin.roots.clone();
         let source = FileWorker::open(&self.api.node, move |cancellation| {
             Ok(CopySource::open(roots.clone(), &cache)?.with_cancellation(cancellation))
         })
@@ -298,6 +316,7 @@ impl NodeTransfers {
             source,
             requests,
             responses,
+            origin,
         })
     }
 
@@ -331,12 +350,19 @@ impl NodeTransfers {
             attempts += 1;
 
             let timing = self.capture_paused(transfer, session).await?;
-            if session.source.run(CopySource::confirm_capture).await? {
+            // A directory that is half deleted must not take the place of a whole copy.
+            let may_wait = transfer.operation.is_standing_copy() && attempts <= MAX_SHRUNK_PAUSES;
+            let reason = if may_wait && session.has_shrunk().await? {
+                session.source.run(CopySource::discard_capture).await?;
+                "files are being deleted"
+            } else if session.source.run(CopySource::confirm_capture).await? {
                 session.send_captured().await?;
                 return Ok(timing);
-            }
+            } else {
+                "an old file has changed"
+            };
 
-            tracing::info!(transfer = transfer.id, "an old file has changed; repeating the pause");
+            tracing::info!(transfer = transfer.id, reason, "repeating the pause");
             session.send_pass(PassKind::Preliminary).await?;
         }
     }

@@ -13,20 +13,11 @@ use jaco_model::model::{
     COPIES_VOLUME_PREFIX, CopyId, DiskFaultKind, VolumeRef, transferred_volume_name,
 };
 use jaco_runtime::container::{Capability, EngineVolume, VolumeRequest};
-use jaco_state::state::CopyOrigin;
-use jaco_volumes::{Mirror, Roots};
+use jaco_volumes::Mirror;
 
 use super::{NodeTransfers, error::TransferError, files::FileWorker};
-use crate::node::containers::volumes::inventory::is_other_data;
 
 pub(super) const CACHE_SUFFIX: &str = ".cache";
-
-/// The directories that a transfer reads.
-pub(super) struct OpenOrigin {
-    pub(super) roots: Roots,
-    /// The copy to which the directories belong. It stays unchanged while it is open.
-    _copy: Option<FileWorker<Mirror>>,
-}
 
 impl NodeTransfers {
     pub(super) fn require(
@@ -49,47 +40,6 @@ impl NodeTransfers {
     ) -> Result<Option<EngineVolume>, TransferError> {
         let volumes = self.runtime.volumes().await?;
         Ok(volumes.into_iter().find(|volume| volume.name == name))
-    }
-
-    /// Returns the directories of volumes and of the store, where the engine had them before it
-    /// stopped responding.
-    pub(super) fn recall_directories(
-        &self,
-        volumes: &[VolumeRef],
-    ) -> Result<(Roots, PathBuf), TransferError> {
-        let state = self.state();
-        let known = self.engine.recall_volumes();
-        let find = |location: &str| known.iter().find(|volume| volume.name == location);
-        let locate = |location: &str| {
-            let of_engine =
-                |volume: &EngineVolume| volume.path.clone().or(volume.find_bound_directory());
-            let directory = if location.starts_with('/') {
-                Some(PathBuf::from(location))
-            } else {
-                find(location).and_then(of_engine)
-            };
-            directory.filter(|directory| directory.is_dir()).ok_or_else(|| {
-                TransferError::fail(format!(
-                    "{} cannot find {location} without its engine",
-                    self.api.node
-                ))
-            })
-        };
-
-        let mut roots = Roots::new();
-        for volume in volumes {
-            let location = self.find_location(volume);
-            // A disk that is no longer mounted must not empty the copy.
-            let record = state.volume_record(&volume.name, self.membership.id);
-            if record.is_some_and(|record| is_other_data(record, find(&location))) {
-                return Err(TransferError::fail(format!(
-                    "{} is missing on {}",
-                    volume.id, self.api.node
-                )));
-            }
-            roots.insert(transferred_volume_name(&volume.name), locate(&location)?);
-        }
-        Ok((roots, locate(&self.name_store())?))
     }
 
     /// Returns the directory of an engine volume or of a host path.
@@ -174,36 +124,6 @@ impl NodeTransfers {
             Ok(Mirror::open(&path)?.with_cancellation(cancellation))
         })
         .await
-    }
-
-    pub(super) async fn open_origin(
-        &self,
-        volumes: &[VolumeRef],
-        origin: &CopyOrigin,
-    ) -> Result<OpenOrigin, TransferError> {
-        let mut roots = Roots::new();
-        let CopyOrigin::Copy(copy) = origin else {
-            // A copy must never be updated from other data with the same name.
-            self.require_data(volumes).await?;
-            for volume in volumes {
-                let directory = self.locate(&self.find_location(volume)).await?;
-                roots.insert(transferred_volume_name(&volume.name), directory);
-            }
-            return Ok(OpenOrigin { roots, _copy: None });
-        };
-
-        let names = name_roots(volumes);
-        let mirror = self.open_mirror(copy).await?;
-        let roots = mirror
-            .run(move |mirror| {
-                for name in names {
-                    let directory = mirror.root(&name)?;
-                    roots.insert(name, directory);
-                }
-                Ok(roots)
-            })
-            .await?;
-        Ok(OpenOrigin { roots, _copy: Some(mirror) })
     }
 }
 

@@ -1,14 +1,25 @@
 //! Tests directories of a node, and disks that are not mounted.
 
+use std::sync::{Arc, Mutex};
+
 use jaco_client::{CloneOptions, MoveOptions, PromoteOptions};
 use jaco_manifest::{ResolveOptions, Source};
-use jaco_model::model::CopyRole;
+use jaco_model::{
+    model::{CopyRole, TransferPhase},
+    sync::LockExt as _,
+};
 use jaco_sim::world::data::manifest::resolve_in;
+use tokio::runtime::Builder;
 
 use super::*;
 
 const DATA: &str = "shop/./data";
 const HOME: usize = 1;
+const SLOW_PAUSE: Duration = Duration::from_millis(600);
+
+fn is_copying(state: &State) -> bool {
+    state.transfers().any(|transfer| transfer.phase == TransferPhase::Copying)
+}
 
 impl Shop {
     fn locate_directory(&self) -> PathBuf {
@@ -42,11 +53,37 @@ impl Shop {
     /// Puts another directory with one file in the place of the data, as a new checkout does.
     async fn replace_directory(&mut self, file: &str) {
         self.site.switch_off(HOME).await;
+        self.swap_directory(file);
+        self.site.switch_on(HOME).await;
+    }
+
+    fn swap_directory(&self, file: &str) {
         let directory = self.locate_directory();
         fs::rename(&directory, directory.with_extension("old")).unwrap();
         fs::create_dir(&directory).unwrap();
         fs::write(directory.join(file), "other").unwrap();
-        self.site.switch_on(HOME).await;
+    }
+
+    /// Returns while an update of the standing copy has checked the data, and waits for its pause.
+    async fn with_update_under_way() -> Self {
+        let shop = Self::with_directory("postgres:15", &json!({"./data": {"copy": "10s"}})).await;
+        sleep(Duration::from_secs(30)).await;
+        shop.wait_until("no update", |state| !is_copying(state)).await;
+
+        let engine = shop.site.cluster.host(HOME).engine();
+        for container in engine.containers() {
+            engine.delay_pause(&container.id, SLOW_PAUSE);
+        }
+        shop.wait_until("an update", is_copying).await;
+        sleep(POLL_INTERVAL).await;
+        shop
+    }
+
+    /// Returns the reason for which the current update of the standing copy fails.
+    async fn wait_for_failed_update(&self) -> String {
+        let find_error = |state: &State| state.copies().find_map(|copy| copy.error.clone());
+        self.wait_until("a failed update", |state| find_error(state).is_some()).await;
+        find_error(&self.site.state()).unwrap()
     }
 }
 
@@ -81,6 +118,68 @@ async fn the_copy_of_a_directory_that_was_checked_out_again_can_be_promoted() {
 
     shop.finish(shop.volume(DATA).start_promotion(&PromoteOptions::new()).await).await;
     assert_eq!(shop.read(DATA), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_directory_that_is_replaced_during_an_update_never_reaches_its_copy() {
+    let shop = Shop::with_update_under_way().await;
+    shop.swap_directory("file");
+
+    assert_eq!(shop.wait_for_failed_update().await, "shop/./data is missing on b");
+    shop.find_copy_with("rows").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_directory_that_is_half_deleted_during_a_pause_never_reaches_its_copy() {
+    let shop = Shop::with_update_under_way().await;
+    fs::remove_file(shop.locate_directory().join("file")).unwrap();
+    sleep(SLOW_PAUSE).await;
+    fs::remove_dir(shop.locate_directory()).unwrap();
+
+    shop.wait_for_failed_update().await;
+    shop.find_copy_with("rows").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_file_that_is_deleted_during_an_update_leaves_the_copy_too() {
+    let shop = Shop::with_update_under_way().await;
+    fs::remove_file(shop.locate_directory().join("file")).unwrap();
+
+    shop.wait_until("the end of the update", |state| !is_copying(state)).await;
+    assert_eq!(shop.find_copy_with("").await.error, None);
+}
+
+#[test]
+fn a_directory_that_is_deleted_right_after_a_stop_never_reaches_its_copy() {
+    let doomed = Arc::new(Mutex::new(Vec::<PathBuf>::new()));
+    let queue = Arc::clone(&doomed);
+    // A copy takes no simulated time, so the deletion advances whenever the nodes wait.
+    let runtime = Builder::new_current_thread()
+        .enable_all()
+        .start_paused(true)
+        .on_thread_park(move || {
+            if let Some(file) = queue.lock_anyway().pop() {
+                fs::remove_file(file).unwrap();
+            }
+        })
+        .build()
+        .unwrap();
+
+    runtime.block_on(async {
+        let shop = Shop::with_directory("postgres:15", &json!({"./data": {"copy": "1m"}})).await;
+        let directory = shop.locate_directory();
+        let mut files = Vec::from_iter((0..2000).map(|number| directory.join(number.to_string())));
+        files.iter().for_each(|file| fs::write(file, "").unwrap());
+        files.push(directory.join("file"));
+        sleep(Duration::from_secs(80)).await;
+
+        shop.client().stop(&name("shop")).await.unwrap();
+        *doomed.lock_anyway() = files;
+        let error = shop.wait_for_failed_update().await;
+        assert_eq!(error, "a program on the host is deleting the data");
+        shop.find_copy_with("rows").await;
+        doomed.lock_anyway().clear();
+    });
 }
 
 #[tokio::test(start_paused = true)]
