@@ -21,6 +21,8 @@ const MANUAL_LIFETIME: Duration = Duration::from_hours(30 * 24);
 #[derive(Debug)]
 struct SeenBackup {
     taken_at: Timestamp,
+    /// Orders the backups, which the times of different clocks cannot.
+    sequence: Option<u64>,
     /// Absent if it is on the file server.
     node: Option<NodeName>,
     /// Its volumes with their histories. An empty volume has none.
@@ -41,7 +43,7 @@ pub(crate) struct BackupLedger {
     rules: Vec<BTreeMap<String, u32>>,
     /// True if the cluster was restored, which may bring back any earlier rule.
     has_gone_back: bool,
-    /// The last time at which each node has lost its backups.
+    /// The last time at which each node has lost its backups, by the clock that was most ahead.
     released_at: BTreeMap<NodeName, Timestamp>,
 }
 
@@ -72,6 +74,7 @@ impl BackupLedger {
         let released_at = node.as_ref().and_then(|node| self.released_at.get(node));
         let seen = self.seen.entry(backup.id.clone()).or_insert(SeenBackup {
             taken_at: backup.taken_at,
+            sequence: backup.sequence,
             node,
             volumes: volumes.collect(),
             first_rule: self.rules.len().saturating_sub(1),
@@ -174,7 +177,8 @@ impl BackupLedger {
             (History::From(own), Some(History::From(other))) => own == *other,
             _ => true,
         };
-        let later = self.seen.values().filter(|other| other.taken_at > backup.taken_at);
+        let locate = |backup: &SeenBackup| (backup.sequence, backup.taken_at);
+        let later = self.seen.values().filter(|other| locate(other) > locate(backup));
         Some(later.filter(|other| other.volumes.get(volume).is_some_and(continues)).count())
     }
 

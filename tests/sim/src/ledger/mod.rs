@@ -92,7 +92,7 @@ impl Ledger {
             self.expiries.release_all();
             return Ok(());
         }
-        self.expiries.check(&state, site.now().after(site.largest_skew()))
+        self.expiries.check(&state, site.latest_time())
     }
 
     /// Notes that the cluster has gone back to a backup, and knows no transfer that began later.

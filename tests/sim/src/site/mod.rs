@@ -240,6 +240,11 @@ impl Site {
         self.largest_skew
     }
 
+    /// Returns the latest time that any host's clock may have shown so far.
+    pub(crate) fn latest_time(&self) -> Timestamp {
+        self.now().after(self.largest_skew)
+    }
+
     /// Sets the error of a host's clock.
     pub(crate) fn set_skew(&mut self, at: usize, milliseconds: i64) {
         self.largest_skew =

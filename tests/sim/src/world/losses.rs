@@ -18,7 +18,7 @@ impl World {
         self.commits[at] = 0;
 
         self.round.upheavals.insert(Upheaval::Loss);
-        self.ledger.backups.release_node(&host_name(at), self.site.now());
+        self.ledger.backups.release_node(&host_name(at), self.site.latest_time());
         self.ledger.note_destroyed(&self.site, &lost);
     }
 

@@ -51,9 +51,12 @@ fn find_harm(before: &State, after: &State, project: &Project) -> Option<String>
     let trash = before.copies().filter(|copy| copy.role == CopyRole::Trash);
     let mut deleted = trash.flat_map(|copy| &copy.volumes).map(|volume| &volume.name);
     let is_kept = |data| !after.own_policy(name, data).is_disposable;
+    // A deletion leaves an external volume in place, so the trash can only have a copy of it.
+    let is_external = |data| after.volume(data).is_some_and(|volume| volume.external);
     let emptied = deleted.find(|data| {
         written.contains(data)
             && is_kept(data)
+            && !is_external(data)
             && before.volume(data).is_none()
             && before.deployment(name).is_none()
     })?;

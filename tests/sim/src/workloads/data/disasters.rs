@@ -1,5 +1,7 @@
 //! Destroys hosts, recovers as the manual says, and checks the result against the exposure.
 
+use std::collections::BTreeSet;
+
 use jaco_model::model::{RecoverySource, Volume};
 
 use super::{
@@ -110,8 +112,10 @@ impl Operator<'_> {
     /// Restores what is lost. The promises hold unless a fault after the first `faults` has
     /// disturbed that.
     async fn restore_and_check(&mut self, promises: Vec<Promise>, faults: u32) -> Checked {
-        let deployments: Vec<_> = self.own.projects.iter().map(|project| project.name).collect();
-        for deployment in deployments {
+        // A restored cluster may run a project under its name from before a rename.
+        let owners = promises.iter().map(|promise| promise.volume.deployment.as_str());
+        let projects = self.own.projects.iter().map(|project| project.name);
+        for deployment in BTreeSet::from_iter(projects.chain(owners)) {
             self.restore_lost(deployment).await?;
         }
         self.pass(TICK * 4).await?;

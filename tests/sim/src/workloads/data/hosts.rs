@@ -150,7 +150,7 @@ impl Operator<'_> {
         // The command has listed the unused volumes that stay on the host.
         left.iter().for_each(|volume| self.world.ledger.writes.open_volume(&volume.id));
         self.world.site.switch_off(self.world.site.find_host(&node)).await;
-        self.world.ledger.backups.check_departure(&node, self.world.site.now())?;
+        self.world.ledger.backups.check_departure(&node, self.world.site.latest_time())?;
         Ok(Attempt::Made)
     }
 
@@ -164,7 +164,7 @@ impl Operator<'_> {
         if self.accept(result).is_none() {
             return Ok(Attempt::Made);
         }
-        self.world.ledger.backups.release_node(&node, self.world.site.now());
+        self.world.ledger.backups.release_node(&node, self.world.site.latest_time());
         given_up.iter().for_each(|volume| self.world.ledger.writes.open_volume(&volume.id));
 
         if restores && let Some(volume) = self.choose(given_up) {

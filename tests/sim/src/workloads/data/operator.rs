@@ -188,7 +188,7 @@ impl Operator<'_> {
         self.world.ledger.backups.check_listed(
             &list.backups,
             |node| site.is_up(site.find_host(node)),
-            site.now(),
+            site.latest_time(),
         )
     }
 }
