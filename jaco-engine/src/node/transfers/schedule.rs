@@ -58,6 +58,8 @@ impl SweepTrigger {
 /// What a node remembers between two passes over its trash.
 #[derive(Default)]
 struct TrashUpkeep {
+    /// The instant since which every measurement has found the disk full.
+    full_since: Option<Instant>,
     /// The trash that could not be filled. Each failure is logged once.
     failed: BTreeSet<CopyId>,
     measured_at: Option<Instant>,
@@ -261,7 +263,7 @@ impl NodeTransfers {
 
         if upkeep.measured_at.is_none_or(|at| at.elapsed() >= SPACE_CHECK_INTERVAL) {
             upkeep.measured_at = Some(Instant::now());
-            if let Err(error) = self.make_room(state).await {
+            if let Err(error) = self.make_room(state, &mut upkeep.full_since).await {
                 tracing::debug!(%error, "cannot make room in the trash");
             }
         }

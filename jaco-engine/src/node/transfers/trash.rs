@@ -6,8 +6,9 @@ use jaco_runtime::container::{Capability, DiskSpace, EngineVolume, label};
 use jaco_state::{
     command::{Command, RecordTrash, RemoveCopy},
     scheduler::transfers::find_oldest_trash,
-    state::{State, VolumeRecord},
+    state::{FULL_DISK_GRACE, State, VolumeRecord},
 };
+use tokio::time::Instant;
 
 use super::{NodeTransfers, description::Arrival, error::TransferError};
 use crate::node::containers::volumes::inventory::has_random_name;
@@ -76,17 +77,27 @@ impl NodeTransfers {
         is_own || record.adopted || record.is_replaced_path()
     }
 
-    /// Deletes the oldest trash if the disk is running out of space.
-    pub(super) async fn make_room(&self, state: &State) -> Result<(), TransferError> {
+    /// Deletes the oldest trash if the disk has been out of space for a while. `full_since` keeps
+    /// that time, because the problem may have begun with an earlier or a milder shortage.
+    pub(super) async fn make_room(
+        &self,
+        state: &State,
+        full_since: &mut Option<Instant>,
+    ) -> Result<(), TransferError> {
         let node = &self.api.node;
-        let Some(oldest) = find_oldest_trash(state, node, self.api.clock.now()) else {
+        let has_trash =
+            state.copies().any(|copy| copy.role == CopyRole::Trash && copy.node == *node);
+        if !has_trash || !self.runtime.volume_disk().await?.is_some_and(DiskSpace::is_exhausted) {
+            *full_since = None;
             return Ok(());
-        };
-
-        if !self.runtime.volume_disk().await?.is_some_and(DiskSpace::is_exhausted) {
+        }
+        if full_since.get_or_insert_with(Instant::now).elapsed() < FULL_DISK_GRACE {
             return Ok(());
         }
 
+        let Some(oldest) = find_oldest_trash(state, node, self.api.clock.now()) else {
+            return Ok(());
+        };
         tracing::warn!(copy = %oldest.id, "the disk is almost full; deleting the oldest trash");
         let removal = RemoveCopy::new(oldest.id.clone(), DeletionCause::OutOfSpace);
         self.submit(Command::RemoveCopy(removal)).await

@@ -90,6 +90,7 @@ pub use updates::{
 };
 pub use view::TokenMatch;
 pub use volumes::copies::Tombstone;
+pub use volumes::deletion::FULL_DISK_GRACE;
 pub(crate) use volumes::exposure::{BackupPlace, find_coverage};
 pub use volumes::history::{DataHistory, DataWriter, SavedVersion, ServiceImages};
 pub use volumes::instant::InstantGroup;

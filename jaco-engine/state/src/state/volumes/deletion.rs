@@ -12,7 +12,7 @@ use super::{RestoreCheck, VolumeRecord};
 use crate::state::{Rules, State, was_rolled_back};
 
 /// The time that an operator gets to free a disk after its problem has been recorded.
-const FULL_DISK_GRACE: Duration = Duration::from_mins(1);
+pub const FULL_DISK_GRACE: Duration = Duration::from_mins(1);
 
 impl State {
     /// Returns the reason why a copy must not be deleted for a cause.
@@ -46,7 +46,9 @@ impl State {
 
     pub(crate) fn has_reported_disk(&self, node: &NodeName, now: Timestamp) -> bool {
         let problem = self.monitoring().find_open(&ProblemSubject::Disk(node.clone()).to_string());
-        problem.is_some_and(|problem| now.since(problem.since) >= FULL_DISK_GRACE)
+        // A problem stays open for a while after its end, when nobody acts on it any more.
+        let current = problem.filter(|problem| problem.recovered_at.or(problem.ended_at).is_none());
+        current.is_some_and(|problem| now.since(problem.since) >= FULL_DISK_GRACE)
     }
 
     /// Returns whether a copy that a person removes goes to the trash instead.

@@ -2,7 +2,7 @@
 
 mod backups;
 pub(super) mod copies;
-mod deletion;
+pub(super) mod deletion;
 pub(super) mod exposure;
 mod failover;
 pub(super) mod history;
