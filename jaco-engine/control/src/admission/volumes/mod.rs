@@ -69,6 +69,21 @@ pub(crate) struct StorageFacts {
     pub(crate) commit: Option<super::repos::CommitApply>,
 }
 
+impl StorageFacts {
+    /// Returns whether a volume that a node has reported has lost its row since the node was asked.
+    /// The apply would take it for data that is there, and its services would wait for ever.
+    pub(crate) fn is_outdated(&self, when_asked: &State, state: &State) -> bool {
+        let Some(inventories) = &self.inventories else { return false };
+        when_asked.volume_records().any(|record| {
+            let name = &record.volume.name;
+            let node = record.volume.node;
+            let is_reported =
+                inventories.get(&node).is_some_and(|found| found.volumes.contains_key(name));
+            is_reported && state.volume_record(name, node).is_none()
+        })
+    }
+}
+
 /// The choice of storage for one apply.
 pub(super) struct StorageChoice<'a> {
     state: &'a State,

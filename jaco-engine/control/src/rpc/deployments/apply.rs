@@ -110,13 +110,18 @@ impl Apply<'_> {
         let keyring = &membership.keyring;
         let jaco = Source { name: message.jaco_name.clone(), text: message.jaco.clone() };
         let compose = Source { name: message.compose_name.clone(), text: message.compose.clone() };
-        let state = membership.state.newest();
-        let requested = RequestedManifest::read(&state, who, keyring, &jaco, &compose)?;
+        let when_asked = membership.state.newest();
+        let requested = RequestedManifest::read(&when_asked, who, keyring, &jaco, &compose)?;
         facts.storage = self.collect_storage_facts(&requested).boxed().await;
 
         loop {
             // Each answer may have taken seconds, in which another apply can have come first.
             let state = membership.state.newest();
+            if facts.storage.is_outdated(&when_asked, &state) {
+                let message = "a volume was removed while the nodes were being asked; try again";
+                return Err(ApiError::new(ErrorCode::Conflict, message).with(STORAGE_CHANGED, true));
+            }
+
             let missing = match requested.decide(
                 (&state, api.clock.now()),
                 (who, keyring),
