@@ -34,8 +34,7 @@ impl OpenTransfer {
         }
     }
 
-    /// Notes that a later command deletes whatever it installs in the selected volumes.
-    fn note_deletion(&mut self, selects: impl Fn(&str) -> bool) {
+    fn give_up_installs(&mut self, selects: impl Fn(&str) -> bool) {
         for (_, last) in self.installs.iter_mut().filter(|(volume, _)| selects(volume)) {
             *last = None;
         }
@@ -63,10 +62,11 @@ impl Ledger {
         }
     }
 
-    /// Notes that a command deletes whatever the open transfers install in the selected volumes.
-    pub(crate) fn note_deletion(&mut self, selects: impl Fn(&str) -> bool) {
+    /// Notes that a command deletes or passes over whatever the open transfers install in the
+    /// selected volumes.
+    pub(crate) fn give_up_installs(&mut self, selects: impl Fn(&str) -> bool) {
         for open in &mut self.transfers {
-            open.note_deletion(&selects);
+            open.give_up_installs(&selects);
         }
     }
 

@@ -93,6 +93,7 @@ impl Operator<'_> {
         if self.accept(result).is_none() {
             return Ok(Attempt::Made);
         }
+        self.own.has_forgotten_images |= !self.world.is_upgraded();
         if deletion == Deletion::Purge {
             self.world.ledger.expiries.exempt(name.clone());
         }
@@ -106,7 +107,7 @@ impl Operator<'_> {
             };
             self.world.ledger.writes.release(&deleted, is_own, until);
             self.world.ledger.writes.open(is_own);
-            self.world.ledger.note_deletion(is_own);
+            self.world.ledger.give_up_installs(is_own);
         }
         for key in ["data", "data-2", "./data", "wal", "uploads"] {
             let id = format!("{name}/{key}");

@@ -132,7 +132,8 @@ impl Operator<'_> {
 
         if is_upgraded && self.world.fault_count == faults {
             self.check_protection(&name)?;
-            if was_deleted && project.saves_tables() && self.own.detachments == detachments {
+            let is_remembered = was_deleted && !self.own.has_forgotten_images;
+            if is_remembered && project.saves_tables() && self.own.detachments == detachments {
                 self.check_saved(ruins)?;
             }
         }
@@ -193,7 +194,7 @@ impl Operator<'_> {
             if let Some(hazard) = Hazard::from_warning(warning) {
                 self.accept_hazards(deployment, slice::from_ref(&hazard));
             } else if says("no longer has") || says("starts empty") {
-                self.accept_hazards(deployment, &[Hazard::VolumeDetached]);
+                self.accept_detachment(deployment);
             }
         }
         self.world.ledger.images.open(to_application(deployment));
@@ -201,9 +202,14 @@ impl Operator<'_> {
 
     pub(super) fn accept_hazards(&mut self, deployment: &str, hazards: &[Hazard]) {
         if hazards.contains(&Hazard::VolumeDetached) {
-            self.world.ledger.writes.open(select_volumes(deployment));
-            self.own.detachments += 1;
+            self.accept_detachment(deployment);
+            self.world.ledger.give_up_installs(select_volumes(deployment));
         }
+    }
+
+    fn accept_detachment(&mut self, deployment: &str) {
+        self.world.ledger.writes.open(select_volumes(deployment));
+        self.own.detachments += 1;
     }
 
     /// Checks that each volume has at least the protection that its writer asks for.

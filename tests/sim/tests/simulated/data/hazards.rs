@@ -342,13 +342,31 @@ async fn a_database_that_rests_during_the_upgrade_gets_its_history() {
     }
 }
 
+/// Returns a database that has the volume with this key at `/data`.
+fn with_volume(key: &str) -> Value {
+    let mut compose = database(&[key]);
+    compose["services"]["db"]["volumes"] = json!([format!("{key}:/data")]);
+    compose
+}
+
+#[tokio::test(start_paused = true)]
+async fn neither_a_cache_nor_an_import_replaces_the_data_of_a_deleted_deployment_unasked() {
+    let shop = Shop::with(&with_volume("data"), &json!({})).await;
+    shop.write("shop/data", "rows");
+    shop.delete(false).await;
+    let tar = archive(&[("file", "imported")]);
+    shop.finish(shop.import("shop/imported", tar, &ImportOptions::new()).await).await;
+
+    for (key, is_disposable) in [("new", true), ("imported", false), ("imported", true)] {
+        let rules = json!({key: {"disposable": is_disposable}});
+        let allowed = [Hazard::ProtectionWeakened];
+        let refused = shop.try_apply("shop", &with_volume(key), &rules, &allowed).await;
+        assert_asks(refused, Hazard::VolumeDetached, "has had its data in shop/data");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn neither_a_move_nor_the_trash_changes_which_volume_has_the_later_data() {
-    let with_volume = |key: &str| {
-        let mut compose = database(&[key]);
-        compose["services"]["db"]["volumes"] = json!([format!("{key}:/data")]);
-        compose
-    };
     for is_trashed in [true, false] {
         let shop = Shop::with(&with_volume("old"), &json!({})).await;
         shop.write("shop/data", "old rows");

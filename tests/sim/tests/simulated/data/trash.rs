@@ -1,7 +1,10 @@
 //! Tests the trash.
 
-use jaco_client::{CloneOptions, ErrorCode, MoveOptions, RemoveVolumeOptions, UndeleteOptions};
+use jaco_client::{
+    CloneOptions, ErrorCode, MoveOptions, PromoteOptions, RemoveVolumeOptions, UndeleteOptions,
+};
 use jaco_model::model::CopyRole;
+use jaco_runtime::{container::DiskSpace, testing::Op};
 
 use super::*;
 
@@ -26,6 +29,80 @@ async fn a_deleted_database_comes_back_whole() {
 
     assert_eq!([shop.read("shop/data"), shop.read("shop/wal")], ["rows", "log"]);
     assert!(shop.client().trash().await.unwrap().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_apply_asks_while_its_data_is_still_on_its_way() {
+    for kind in ["undelete", "backup", "clone"] {
+        let compose = database(&["data"]);
+        let shop = Shop::with(&compose, &json!({})).await;
+        shop.write("shop/data", "rows");
+        shop.back_up("shop/data").await;
+        shop.delete(kind != "clone").await;
+        for host in shop.site.cluster.hosts() {
+            host.engine().delay(Op::CreateVolume, Duration::from_secs(5));
+        }
+
+        let deployment = if kind == "clone" { "stage" } else { "shop" };
+        let id = format!("{deployment}/data");
+        let data = shop.volume(&id);
+        let started = match kind {
+            "undelete" => data.start_undelete(&UndeleteOptions::new()).await,
+            "backup" => data.start_restore(&RestoreOptions::new()).await,
+            _ => data.start_clone_from("shop/data", &CloneOptions::new()).await,
+        };
+        let early = shop.try_apply(deployment, &compose, &json!({}), &[]).await;
+        assert_asks(early, Hazard::VolumeDetached, "would start without its data");
+
+        shop.finish(started).await;
+        shop.try_apply(deployment, &compose, &json!({}), &[]).await.unwrap();
+        shop.settle().await;
+        assert_eq!(shop.read(&id), "rows", "{kind}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_apply_does_not_count_on_a_volume_that_is_deleted_meanwhile() {
+    let compose = pinned(database(&["data"]), "b");
+    let rules = json!({});
+    let mut shop = Shop::with(&compose, &rules).await;
+    shop.write("shop/data", "rows");
+
+    // The apply waits for the answer of this node.
+    shop.site.set_isolated(2, true);
+    let deletion = async {
+        sleep(POLL_INTERVAL).await;
+        shop.client().delete(&name("shop"), true).await.unwrap();
+    };
+    let (applied, ()) = tokio::join!(shop.try_apply("shop", &compose, &rules, &[]), deletion);
+    assert_warns(&applied.unwrap(), "shop/data starts empty");
+
+    shop.site.set_isolated(2, false);
+    shop.settle().await;
+    assert_eq!(shop.read("shop/data"), "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_that_its_deletion_has_missed_does_not_replace_the_trash_unasked() {
+    let compose = database(&["data"]);
+    let mut shop = Shop::with(&compose, &json!({"data": {"copy": "10s"}})).await;
+    shop.write("shop/data", "old rows");
+    sleep(Duration::from_secs(30)).await;
+    shop.lose(&shop.node_of("shop/data")).await;
+    let promotion = shop.volume("shop/data").start_promotion(&PromoteOptions::new()).await;
+    promotion.unwrap().wait_at_most(WAIT_TIMEOUT).await.unwrap();
+    sleep(Duration::from_secs(10)).await;
+    shop.write("shop/data", "new rows");
+
+    // The deletion waits for the lost host, which the restored cluster takes for a new one.
+    shop.client().delete(&name("shop"), true).await.unwrap();
+    sleep(Duration::from_secs(10)).await;
+    let backup = shop.site.back_up_cluster().unwrap();
+    shop.restore_cluster(backup, &[]).await;
+    sleep(Duration::from_secs(10)).await;
+
+    let refused = shop.try_apply("shop", &compose, &json!({}), &[]).await;
+    assert_asks(refused, Hazard::VolumeDetached, "although its data is in the trash");
 }
 
 #[tokio::test(start_paused = true)]
@@ -58,6 +135,27 @@ async fn an_anonymous_volume_returns_to_its_replica() {
     shop.finish(shop.volume(&id).start_undelete(&UndeleteOptions::new()).await).await;
     shop.apply(&compose, &json!({})).await;
     assert_eq!(shop.read("shop/data"), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_trash_yields_only_to_a_disk_that_stays_full_for_a_minute() {
+    let shop = with_deleted_database(&pinned(database(&["data", "wal"]), "b")).await;
+    let trash = shop.client().trash().await.unwrap().remove(0);
+    let leave_free = async |available_bytes, seconds| {
+        let space = DiskSpace { used_bytes: 99 << 30, available_bytes };
+        shop.site.cluster.host(1).engine().set_volume_disk(space);
+        sleep(Duration::from_secs(seconds)).await;
+    };
+
+    // The second shortage continues the problem of the first, and the third that of a milder one.
+    for (before, seconds) in [(99 << 30, 35), (99 << 30, 35), (1 << 30, 120)] {
+        leave_free(before, seconds).await;
+        leave_free(1 << 20, 45).await;
+        assert_eq!(shop.read_copy(&trash), "rows", "after {before} bytes were free");
+    }
+
+    leave_free(1 << 20, 60).await;
+    assert_eq!(shop.read_copy(&trash), "");
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,7 +1,7 @@
 //! Finds writers that would start on empty or older storage, although other data exists for them.
 
 use jaco_model::model::{
-    CopyRole, DeploymentName, Hazard, Identity, StorageName, VolumeCopy, VolumeKind,
+    CopyRole, DeploymentName, Hazard, Identity, StorageName, VolumeCopy, VolumeKind, VolumeRef,
     image_repository,
 };
 use jaco_state::state::{DataHistory, DataWriter, VolumeRecord, is_host_path};
@@ -9,7 +9,10 @@ use jaco_state::state::{DataHistory, DataWriter, VolumeRecord, is_host_path};
 use super::{Comparison, Finding};
 use crate::admission::{
     VisibleDeployments,
-    volumes::{access::DataAccess, databases::has_database_files, owners::may_read_copy},
+    volumes::{
+        access::DataAccess, databases::has_database_files, inventory::FoundVolume,
+        owners::may_read_copy,
+    },
 };
 
 /// The reasons why the data of another deployment is about to have no writer.
@@ -34,27 +37,53 @@ impl<'a> Comparison<'a> {
     fn check_new_storage(&self, access: &DataAccess<'_>) -> Option<Finding> {
         let name = &access.name_storage();
         let (schedule, _) = &self.next.services[access.service];
+        let record = self.state.used_volume(name).filter(|record| record.confirmed);
+        // A cache has nothing to lose, but may take the place of data that has.
         if schedule.copy_policies.get(name).is_some_and(|policy| policy.is_disposable) {
-            return None;
+            return match record {
+                Some(record) => self.check_newer_data(access, record),
+                None => self.check_own_data(access),
+            };
         }
-        if let Some(finding) = self.check_filled(name).or_else(|| self.check_moved(name)) {
+        let filled = self.check_arriving(name).or_else(|| self.check_filled(name));
+        if let Some(finding) = filled.or_else(|| self.check_moved(name)) {
             return Some(finding);
         }
 
-        if let Some(record) = self.state.used_volume(name).filter(|record| record.confirmed) {
+        if let Some(record) = record {
             return self.check_newer_data(access, record);
         }
-        // A directory of a host may have anything, and its services wait for an awaited volume.
-        let mut found = self.inventories().filter_map(|(_, inventory)| inventory.volumes.get(name));
-        let is_found = found.any(|volume| !volume.is_empty);
-        if is_found || self.state.is_awaited_volume(name) {
+        // Its services wait for an awaited volume.
+        if self.state.is_awaited_volume(name) {
             return None;
+        }
+        let mut found = self.inventories().filter_map(|(_, inventory)| inventory.volumes.get(name));
+        if let Some(found) = found.find(|volume| !volume.is_empty) {
+            return self.check_leftover(name, found);
         }
         let namesake = self.check_namesake(name).filter(|_| !is_host_path(name));
         namesake
             .or_else(|| self.check_own_data(access))
             .or_else(|| self.check_data_without_history(access))
             .or_else(|| self.check_other_deployments_data(access))
+    }
+
+    /// Finds a transfer that is about to create a volume. Its services would get an empty one first,
+    /// perhaps on another node, and stay with that.
+    fn check_arriving(&self, name: &StorageName) -> Option<Finding> {
+        if self.state.volume(name).is_some() || self.state.is_awaited_volume(name) {
+            return None;
+        }
+        let id = self.describe(name);
+        let is_meant = |volume: &VolumeRef| volume.name == *name || volume.id == *id;
+        let mut undecided = self.state.transfers().filter(|transfer| transfer.is_undecided());
+        let transfer =
+            undecided.find(|transfer| transfer.installed_volumes().iter().any(is_meant))?;
+
+        let kind = transfer.kind();
+        let message = format!("{id} would start without its data, whose {kind} has not ended");
+        let hint = "try again when `jaco volume transfers` shows it as done".to_owned();
+        Some(Finding::new(true, Hazard::VolumeDetached, message, hint))
     }
 
     /// Finds data that was restored or imported for a volume which the manifest takes from elsewhere.
@@ -97,6 +126,23 @@ impl<'a> Comparison<'a> {
         let hint = self
             .suggest_recovery(&last.volume.id)
             .unwrap_or_else(|| "check or empty the directory first".to_owned());
+        Some(Finding::new(true, Hazard::VolumeDetached, message, hint))
+    }
+
+    /// Finds a volume that a deletion has missed, for example on a host from which it had failed
+    /// over. Storage that somebody else has created may have anything.
+    fn check_leftover(&self, name: &StorageName, found: &FoundVolume) -> Option<Finding> {
+        if is_host_path(name) || found.is_foreign() || self.state.volume(name).is_some() {
+            return None;
+        }
+        let mut trash = self.state.copies().filter(|copy| copy.role == CopyRole::Trash);
+        let deleted = trash.find_map(|copy| copy.find_volume(name))?;
+
+        let hint = self.suggest_recovery(&deleted.id)?;
+        let message = format!(
+            "{} would start on a volume that a host has kept, although its data is in the trash",
+            self.describe(name)
+        );
         Some(Finding::new(true, Hazard::VolumeDetached, message, hint))
     }
 
@@ -252,8 +298,10 @@ impl<'a> Comparison<'a> {
 
     /// Finds a volume to which a service has written after the one to which it returns.
     fn check_newer_data(&self, access: &DataAccess<'_>, record: &VolumeRecord) -> Option<Finding> {
-        let own = self.state.data_history(&record.data_lineage())?;
-        let is_later = |other: &&DataHistory| other.written_at > own.written_at;
+        // No service has written to data without a history, such as an import.
+        let own = self.state.data_history(&record.data_lineage());
+        let is_later =
+            |other: &&DataHistory| own.is_none_or(|own| other.written_at > own.written_at);
         // A deployment that still exists may share this volume, and keep others to itself.
         let owner = &record.volume.deployment;
         let previous = if self.state.deployment(owner).is_none() { owner } else { self.deployment };
@@ -263,10 +311,13 @@ impl<'a> Comparison<'a> {
             .find_map(|other| self.find_holder(other))?;
 
         let [id, later] = [record, newer].map(|record| self.state.volume_id(record));
-        let message = format!(
-            "{} would return to {id}, although it has since written to {later}",
-            access.service
-        );
+        let service = access.service;
+        let message = match own {
+            Some(_) => {
+                format!("{service} would return to {id}, although it has since written to {later}")
+            }
+            None => format!("{service} would get {id}, although it has had its data in {later}"),
+        };
         Some(Finding::new(true, Hazard::VolumeDetached, message, self.suggest_mount(access, newer)))
     }
 
