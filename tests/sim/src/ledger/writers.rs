@@ -170,6 +170,7 @@ impl Ledger {
 
         // A container may have started since the last write.
         self.write(site)?;
+        let caches = list_caches(&state);
         for writer in list_writers(site) {
             let mut replicas =
                 state.replicas().filter(|row| row.id.deployment == *writer.deployment);
@@ -181,7 +182,9 @@ impl Ledger {
                 rows.all(|row| row.rollout.as_ref().is_none_or(|r| r.ended_at.is_some()));
             if is_current && has_settled {
                 self.images.close(to_application(&writer.deployment));
-                writer.volumes.iter().for_each(|(volume, _)| self.writes.close(volume));
+                // The next command may replace a cache without a word.
+                let lasting = writer.volumes.iter().filter(|(volume, _)| !caches.contains(volume));
+                lasting.for_each(|(volume, _)| self.writes.close(volume));
             }
         }
         Ok(())
