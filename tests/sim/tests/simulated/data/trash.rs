@@ -147,7 +147,7 @@ async fn the_trash_yields_only_to_a_disk_that_stays_full_for_a_minute() {
         sleep(Duration::from_secs(seconds)).await;
     };
 
-    // The second shortage continues the problem of the first, and the third that of a milder one.
+    // A problem is already open when the second and the third shortage begin.
     for (before, seconds) in [(99 << 30, 35), (99 << 30, 35), (1 << 30, 120)] {
         leave_free(before, seconds).await;
         leave_free(1 << 20, 45).await;
