@@ -207,7 +207,7 @@ impl RuntimeAgent {
         self.tidied.clone()
     }
 
-    /// Returns the volumes that the containers of this node's replicas mount.
+    /// Returns the anonymous volumes that the containers of this node's replicas mount.
     #[must_use]
     pub fn mounted_volumes(&self) -> watch::Receiver<BTreeMap<ReplicaId, MountedVolumes>> {
         self.mounted.clone()

@@ -129,7 +129,7 @@ impl ObservationStore {
             self.record(&replica.id, ObservedReplica { session, observation: Some(seen), ..last });
         }
     }
-    /// Records the volumes that the container of a replica mounts.
+    /// Records the anonymous volumes that the container of a replica mounts.
     pub(crate) fn record_mounted(&self, id: &ReplicaId, volumes: MountedVolumes) {
         self.mounted.send_if_modified(|all| {
             let has_changed = all.get(id) != Some(&volumes);

@@ -57,6 +57,13 @@ pub(crate) fn with_named_volumes(
     spec
 }
 
+/// Returns whether a specification mounts a volume by the name that its manifest has given it.
+pub(crate) fn is_named_in(spec: &ContainerSpec, volume: &str) -> bool {
+    let mut declared = spec.mounts.iter().filter(|mount| mount.as_kept().is_none());
+    declared
+        .any(|mount| matches!(&mount.source, MountSource::Volume { name, .. } if name == volume))
+}
+
 /// Returns true when the engine has chosen the name of a volume.
 pub(crate) fn is_anonymous(name: &str) -> bool {
     name.len() == 64 && name.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'))

@@ -32,7 +32,7 @@ use super::{
     report::{ObservationStore, ObservedReplica, wait_until},
     sidecar::MainContainer,
     step,
-    volumes::files::is_file_volume,
+    volumes::{files::is_file_volume, is_named_in},
 };
 use crate::{
     container::{Container, ContainerStatus, ImageRef, RuntimeError, label},
@@ -375,7 +375,7 @@ impl Worker {
         self.observations.record(&replica.id, observed);
     }
 
-    /// Records the volumes of a container once. Leaves out file volumes, and those that belong to its main container.
+    /// Records the anonymous volumes of a container once, without those of its main container.
     async fn record_volumes(
         &mut self,
         replica: &AssignedReplica,
@@ -383,12 +383,13 @@ impl Worker {
         main_container: Option<&Container>,
     ) -> Result<(), RuntimeError> {
         let is_new = |c: &&Container| self.volumes_recorded_for.as_ref() != Some(&c.id);
-        let Some(current) = current.filter(is_new) else {
+        let Some((current, spec)) = current.filter(is_new).zip(replica.spec.as_deref()) else {
             return Ok(());
         };
         let runtime = &self.engine.runtime;
         let mut volumes = runtime.mounted_volumes(&current.id).await?;
-        volumes.retain(|_, name| !is_file_volume(name));
+        // Only its own specification can tell: the replica's next one may name other volumes.
+        volumes.retain(|_, name| !is_file_volume(name) && !is_named_in(spec, name));
         if let Some(main_container) = main_container {
             let borrowed = runtime.mounted_volumes(&main_container.id).await?;
             volumes.retain(|_, name| borrowed.values().all(|other| other != name));

@@ -3,11 +3,7 @@
 pub(in crate::node) mod inventory;
 pub(super) mod records;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use jaco_control::rpc::Membership;
 use jaco_model::{
@@ -98,13 +94,10 @@ fn changed_volumes(
     for (id, volumes) in mounted {
         // The volumes of a scheduled run are removed with it.
         let replica = state.replica(id).filter(|r| r.node == membership.id && r.tick.is_none());
-        let Some(replica) = replica.filter(|r| r.intent == Intent::Run) else { continue };
-        let Some(service) = state.service_of_replica(replica) else { continue };
-        let named: BTreeSet<&str> =
-            service.schedule.volumes.iter().map(StorageName::as_str).collect();
-        let own = volumes.iter().filter(|(_, name)| {
-            !named.contains(name.as_str()) && !name.starts_with(PATH_VOLUME_PREFIX)
-        });
+        if replica.is_none_or(|r| r.intent != Intent::Run) {
+            continue;
+        }
+        let own = volumes.iter().filter(|(_, name)| !name.starts_with(PATH_VOLUME_PREFIX));
         let own: BTreeMap<String, StorageName> =
             own.map(|(path, name)| (path.clone(), name.as_str().into())).collect();
         let recorded = state.volumes_of_replica(id);
