@@ -172,6 +172,10 @@ pub(super) fn put_revision(
 ) -> u64 {
     let number = tx.view().next_revision(&deployment);
     tx.pin_protection(&deployment.name);
+    // The new revision may push the restored one out of the history.
+    if let RevisionOrigin::Rollback(restored) | RevisionOrigin::AutoRollback(restored) = origin {
+        tx.take_back_weakening(&deployment.name, restored);
+    }
     deployment.unplaced.retain(|service, _| content.services.contains_key(service));
     let former = tx.view().stored_revision(&deployment.name, deployment.revision).cloned();
     cron::update_schedules(&mut deployment, former.as_deref(), &content.services, tx.at());
@@ -188,9 +192,6 @@ pub(super) fn put_revision(
     tx.put_deployment(Deployment { revision: number, last_revision: number, ..deployment });
     name_volumes(tx, &name);
     settle_owners(tx, &name);
-    if let RevisionOrigin::Rollback(restored) | RevisionOrigin::AutoRollback(restored) = origin {
-        tx.take_back_weakening(&name, restored);
-    }
     super::updates::follow_revision(tx, &name, origin);
     if matches!(origin, RevisionOrigin::Apply | RevisionOrigin::Rollback(_)) {
         accept_newer_data(tx, &name);

@@ -13,8 +13,9 @@ pub struct Readings {
     /// The time since which this leader has seen each lost node in its present condition. It is
     /// measured by a clock that does not jump, and expressed on the scale of the plan's `now`.
     pub lost_since: BTreeMap<NodeId, Timestamp>,
-    /// The start of this leader's term. Before that, nodes may have been unable to report.
-    pub leading_since: Timestamp,
+    /// The start of this leader's term, or the last jump of its clock. Before that, nodes may have
+    /// been unable to report, or the time has not really passed.
+    pub measuring_since: Timestamp,
 }
 
 impl Readings {

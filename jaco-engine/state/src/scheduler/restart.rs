@@ -25,7 +25,7 @@ pub(super) enum ReplicaProgress {
 
 /// Number of failed attempts to fetch an image that make a step fail.
 pub(crate) const MAX_PULL_FAILURES: u32 = 3;
-/// Minimum time since the last change of its state, or of the leader, before a replica times out.
+/// Minimum time since the last change of its state, of the leader or of its clock, before a replica times out.
 const MIN_RECOVERY_TIME: Duration = Duration::from_secs(10);
 
 /// Returns the progress of a replica. Fetching the image does not count towards the step's `timeout`. A job has
@@ -88,7 +88,7 @@ pub(super) fn progress(
         return ReplicaProgress::UnderWay(None);
     };
     // A replica that ran and was restarted gets some time to recover, and its node some time to tell a new leader.
-    let last_news = replica.observed_at.max(pass.readings.leading_since);
+    let last_news = replica.observed_at.max(pass.readings.measuring_since);
     let limit = started.after(timeout.to_std()).max(last_news.after(MIN_RECOVERY_TIME));
     if limit > now {
         return ReplicaProgress::UnderWay(Some(limit));

@@ -23,6 +23,7 @@ use jaco_state::{
     scheduler::{self, Readings},
     state::State,
 };
+use tokio::time::Instant;
 
 use super::{
     super::{driver::Task, former_hosts::FormerHosts, propose::Propose, samples::Sampler},
@@ -36,6 +37,8 @@ const MAX_PROPOSALS: usize = 64;
 const MAX_QUICK_RETRIES: u32 = 3;
 /// First and longest delay after further refusals, unless the deployment changes.
 const RETRY_DELAYS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+/// The step of the wall clock from which it counts as having been set.
+const MIN_CLOCK_JUMP: Duration = Duration::from_secs(2);
 
 /// Plans the deployments and proposes the changes.
 pub(in crate::control) struct Schedule {
@@ -46,7 +49,9 @@ pub(in crate::control) struct Schedule {
     sessions: Sessions,
     lost: LostNodes,
     former_hosts: FormerHosts,
-    leading_since: Timestamp,
+    measuring_since: Timestamp,
+    /// The time of the last pass by the wall clock, and by a clock that does not jump.
+    last_pass: (Timestamp, Instant),
     /// The state of the last pass; `None` before the first pass of a term.
     seen: Option<Arc<State>>,
     /// Deployments whose last batch was not applied.
@@ -62,7 +67,7 @@ impl Schedule {
         let (sampler, lost, seen, retries, refusals, timers) = Default::default();
         let former_hosts = FormerHosts::new();
         let sessions = Sessions::default();
-        let leading_since = clock.now();
+        let now = clock.now();
         Self {
             propose,
             clock,
@@ -70,7 +75,8 @@ impl Schedule {
             sessions,
             lost,
             former_hosts,
-            leading_since,
+            measuring_since: now,
+            last_pass: (now, Instant::now()),
             seen,
             retries,
             refusals,
@@ -100,9 +106,17 @@ impl Schedule {
         for (node, since) in lost_since.iter_mut().filter(|(id, _)| state.is_former_member(**id)) {
             *since = self.former_hosts.lost_since(*node, now);
         }
-        // The clock may have been set back.
-        self.leading_since = self.leading_since.min(now);
-        Readings { pressure, lost_since, leading_since: self.leading_since }
+        self.notice_clock_jump(now);
+        Readings { pressure, lost_since, measuring_since: self.measuring_since }
+    }
+
+    fn notice_clock_jump(&mut self, now: Timestamp) {
+        let (then, instant) = std::mem::replace(&mut self.last_pass, (now, Instant::now()));
+        let is_set_forward = now > then.after(instant.elapsed() + MIN_CLOCK_JUMP);
+        let is_set_back = now < self.measuring_since;
+        if is_set_forward || is_set_back {
+            self.measuring_since = now;
+        }
     }
 
     /// Returns the deployments to plan: those that have changed, those whose batch was not applied, and those that are

@@ -82,6 +82,10 @@ fn has_started_well(state: &State, rollout: &Rollout, replica: &Replica) -> bool
     let is_well = match replica.observed.state {
         ReplicaState::Starting | ReplicaState::Running | ReplicaState::Completed => true,
         ReplicaState::Failed => false,
+        // It may have been converting the data when its node was lost.
+        _ if state.follows(Rules::V0_1_4) => {
+            replica.starting_at.or(replica.running_since).is_some()
+        }
         _ => replica.running_since.is_some(),
     };
     replica.intent == Intent::Run && replica.tick.is_none() && is_well && !is_blamed

@@ -18,6 +18,7 @@ mod losses;
 mod protection;
 mod regrouping;
 mod restored_cluster;
+mod rollouts;
 mod spares;
 mod substitutes;
 mod trash;

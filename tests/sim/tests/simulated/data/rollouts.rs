@@ -1,0 +1,85 @@
+//! Tests what rollouts and their automatic rollbacks do to volumes.
+
+use jaco_model::model::{ReplicaState, RevisionOrigin};
+use jaco_runtime::testing::Op;
+
+use super::{images::with_image, *};
+
+fn is_starting(state: &State, service: &str) -> bool {
+    state.replicas().any(|replica| {
+        replica.id.service == service
+            && state.is_current(replica)
+            && replica.observed.generation == replica.generation
+            && replica.observed.state == ReplicaState::Starting
+    })
+}
+
+fn is_rolled_back(state: &State) -> bool {
+    let active = state.active_revision(&name("shop"));
+    active.is_some_and(|active| matches!(active.origin, RevisionOrigin::AutoRollback(_)))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_that_an_update_drops_never_counts_as_anonymous() {
+    let shop = Shop::with(&database(&["data", "wal"]), &json!({})).await;
+    let (host, _) = shop.locate("shop/wal");
+    shop.site.cluster.host(host).engine().delay(Op::Stop, Duration::from_secs(2));
+
+    let allow = [Hazard::VolumeDetached];
+    shop.try_apply("shop", &database(&["data"]), &json!({}), &allow).await.unwrap();
+
+    shop.wait_until("the new container", |state| {
+        assert_eq!(state.anonymous_volumes_of(&name("shop")).count(), 0);
+        is_starting(state, "db")
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clock_that_jumps_forward_fails_no_rollout() {
+    let mut shop = Shop::with(&database(&["data"]), &json!({})).await;
+    let newer = with_image(database(&["data"]), "postgres:16");
+    shop.try_apply("shop", &newer, &json!({}), &[]).await.unwrap();
+    shop.wait_until("the new container", |state| is_starting(state, "db")).await;
+
+    shop.skip(DAY).await;
+
+    assert!(!is_rolled_back(&shop.site.state()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_database_that_was_starting_when_its_node_was_lost_is_not_downgraded() {
+    let mut compose = pinned(database(&["data"]), "b");
+    let elsewhere = json!({"placement": {"constraints": ["node.hostname == c"]}});
+    compose["services"]["web"] = json!({"image": "app:1", "deploy": elsewhere});
+    let mut shop = Shop::with(&compose, &json!({})).await;
+
+    let mut newer = with_image(compose, "postgres:16");
+    newer["services"]["web"]["command"] = json!(["sh", "-c", "exit 1"]);
+    shop.site.cluster.host(2).engine().delay(Op::Create, Duration::from_secs(15));
+    shop.try_apply("shop", &newer, &json!({}), &[]).await.unwrap();
+    shop.wait_until("the new container", |state| is_starting(state, "db")).await;
+    shop.lose(&host_name(1)).await;
+    shop.wait_until("the rollback", is_rolled_back).await;
+
+    let state = shop.site.state();
+    let db = state.active_service(&name("shop"), &"db".parse().unwrap()).unwrap();
+    assert_eq!(db.schedule.image, "postgres:16");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_to_the_oldest_revision_takes_back_what_was_weakened() {
+    let shop = Shop::start().await;
+    shop.client().set_setting("revision_retention", "2").await.unwrap();
+    shop.apply(&database(&["data"]), &json!({})).await;
+    shop.write("shop/data", "rows");
+    let cache = json!({"data": {"disposable": true}});
+    shop.confirm(&database(&["data"]), &cache, Hazard::ProtectionWeakened).await;
+
+    shop.client().rollback(&name("shop"), Some(1)).await.unwrap();
+
+    shop.wait_until("the earlier rules", |state| {
+        !state.own_policy(&name("shop"), &"jaco_shop_data".into()).is_disposable
+    })
+    .await;
+}
