@@ -7955,6 +7955,9 @@ pub struct RecordBackupChange {
 pub struct RecordFormerBackups {
     #[prost(message, repeated, tag = "1")]
     pub backups: ::prost::alloc::vec::Vec<VolumeBackup>,
+    /// The times of the backups that the state counts, although no repository has them.
+    #[prost(uint64, repeated, tag = "2")]
+    pub missing: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportStandby {

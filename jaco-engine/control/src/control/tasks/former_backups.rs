@@ -69,7 +69,10 @@ impl FormerBackups {
         for problem in &list.problems {
             tracing::warn!(problem, "cannot read all backups of the original cluster");
         }
+        let is_complete = list.problems.is_empty();
+        let absent = is_complete.then(|| RecordFormerBackups::from_absent(state, &list.backups));
         self.found = RecordFormerBackups::from_list(state, list.backups);
+        self.found.extend(absent);
 
         // A directory may be mounted or copied later, so even a search without errors is repeated.
         let delay = backoff(FIRST_SEARCH_DELAY, self.searches, MAX_SEARCH_DELAY);

@@ -1,20 +1,23 @@
 //! Tells a restored cluster of the backups that the original one has taken.
 //!
 //! The restored state is older than some of them. They either protect a volume better than the state
-//! says, or show that its data had been replaced.
+//! says, or show that its data had been replaced. Others that it counts have been deleted since.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_model::{
     convert::InvalidMessage,
-    model::{Lineage, StorageName, SucceedingBackup, VolumeBackup, VolumeBackupStatus, VolumeRef},
+    model::{
+        Lineage, StorageName, SucceedingBackup, Timestamp, VolumeBackup, VolumeBackupStatus,
+        VolumeRef,
+    },
     pb,
 };
 
 use super::transfers::backups::set_newest;
 use crate::{
     command::{Outcome, rejection::Rejection},
-    state::{Rules, State, Transaction, first_position, row::Row},
+    state::{BackupPlace, Rules, State, Transaction, first_position, row::Row},
 };
 
 /// Updates the results of backups from what the repositories have.
@@ -22,9 +25,23 @@ use crate::{
 pub struct RecordFormerBackups {
     /// The newest backup of each lineage, the oldest first.
     pub backups: Vec<VolumeBackup>,
+    /// The times of the backups that the state counts, although no repository has them.
+    pub missing: BTreeSet<Timestamp>,
 }
 
 impl RecordFormerBackups {
+    /// Creates the command for the backups that a list of all repositories lacks.
+    #[must_use]
+    pub fn from_absent(state: &State, all: &[VolumeBackup]) -> Self {
+        let listed = BTreeSet::from_iter(all.iter().map(|backup| backup.taken_at));
+        let searched = state.backup_statuses().filter(|status| {
+            state.follows(Rules::V0_1_4) && state.locate_backup(status) != BackupPlace::FormerTarget
+        });
+        let former = searched.filter_map(|status| status.taken_at);
+        let missing = former.filter(|at| *at < state.restored_at() && !listed.contains(at));
+        Self { backups: Vec::new(), missing: missing.collect() }
+    }
+
     /// Creates a command for each deployment from a list of all backups, the oldest first.
     #[must_use]
     pub fn from_list(state: &State, all: Vec<VolumeBackup>) -> Vec<Self> {
@@ -47,7 +64,8 @@ impl RecordFormerBackups {
                 by_deployment.entry(owner).or_default().insert(0, backup);
             }
         }
-        by_deployment.into_values().map(|backups| Self { backups }).collect()
+        let for_deployment = |backups| Self { backups, missing: BTreeSet::new() };
+        by_deployment.into_values().map(for_deployment).collect()
     }
 
     /// Returns the statuses that the command would change, with their new values.
@@ -55,7 +73,18 @@ impl RecordFormerBackups {
     pub fn list_changes(&self, state: &State) -> Vec<VolumeBackupStatus> {
         let stored = self.backups.iter().flat_map(|backup| &backup.volumes);
         let names: BTreeSet<_> = stored.map(|stored| &stored.volume.name).collect();
-        names.into_iter().filter_map(|name| self.revise_status(state, name)).collect()
+        let revised = names.into_iter().filter_map(|name| self.revise_status(state, name));
+        let mut changes = Vec::from_iter(revised);
+
+        for status in state.backup_statuses().filter(|status| status.coverage.is_some()) {
+            if status.taken_at.is_some_and(|at| self.missing.contains(&at)) {
+                // Its time and its count stay, so services still wait for a backup that may turn up.
+                let mut status = status.clone();
+                status.coverage = None;
+                changes.push(status);
+            }
+        }
+        changes
     }
 
     /// Returns the new status of a volume that the cluster has or awaits, if it differs.
@@ -77,7 +106,9 @@ impl RecordFormerBackups {
             }
         }
 
-        if let Some(own) = own.filter(|own| has_lost_newest(state, &old, own)) {
+        if let Some(own) =
+            own.filter(|own| has_lost_newest(state, &old, own) || has_turned_up(state, &old, own))
+        {
             set_newest(state, &mut status, own, own.find_volume(name)?);
         }
 
@@ -111,6 +142,12 @@ fn has_lost_newest(state: &State, status: &VolumeBackupStatus, newest: &VolumeBa
     state.follows(Rules::V0_1_4) && is_same_data && is_same_repository && is_missing
 }
 
+/// Returns whether a backup is the one that an earlier search has missed.
+fn has_turned_up(state: &State, status: &VolumeBackupStatus, backup: &VolumeBackup) -> bool {
+    let is_same = status.taken_at == Some(backup.taken_at);
+    state.follows(Rules::V0_1_4) && status.coverage.is_none() && is_same
+}
+
 fn find_volume(state: &State, name: &StorageName) -> Option<VolumeRef> {
     if state.is_awaited_volume(name) {
         return Some(state.backup_status(name)?.volume.clone());
@@ -141,10 +178,13 @@ fn find_successor(
 impl Row for RecordFormerBackups {
     type Message = pb::RecordFormerBackups;
     fn write(&self) -> pb::RecordFormerBackups {
-        pb::RecordFormerBackups { backups: self.backups.iter().cloned().map(Into::into).collect() }
+        pb::RecordFormerBackups {
+            backups: self.backups.iter().cloned().map(Into::into).collect(),
+            missing: self.missing.iter().map(|at| at.0).collect(),
+        }
     }
     fn read(m: pb::RecordFormerBackups) -> Result<Self, InvalidMessage> {
         let backups = m.backups.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?;
-        Ok(Self { backups })
+        Ok(Self { backups, missing: m.missing.into_iter().map(Timestamp).collect() })
     }
 }

@@ -302,3 +302,18 @@ async fn a_restored_cluster_does_not_count_a_backup_that_was_deleted_since() {
     let exposure = shop.client().exposure().await.unwrap().volumes.remove(0);
     assert_eq!(exposure.if_node_lost.recovery_point().unwrap().taken_at, older.taken_at);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_restored_cluster_does_not_count_its_only_backup_if_that_was_deleted_since() {
+    let mut shop = Shop::with(&database(&["data"]), &json!({})).await;
+    shop.write("shop/data", "rows");
+    shop.client().set_setting("volume_backup_target", shop.site.locate_share()).await.unwrap();
+    let only = shop.back_up("shop/data").await;
+    let backup = shop.site.back_up_cluster().unwrap();
+    shop.volume("shop/data").remove_backup(&only.backup_id()).await.unwrap();
+
+    shop.restore_cluster(backup, &[]).await;
+    sleep(Duration::from_mins(1)).await;
+    let exposure = shop.client().exposure().await.unwrap().volumes.remove(0);
+    assert_eq!(exposure.if_all_lost.recovery_point(), None);
+}
