@@ -41,11 +41,12 @@ pub(in crate::command) fn remove_volume(
 /// Records what a later apply or an undelete must know of a deleted volume.
 fn close_history(tx: &mut Transaction<'_>, old: &VolumeRecord) {
     let data = old.data_lineage();
-    if tx.view().is_expendable(old) {
+    let backup = tx.view().backup_status(&old.volume.name).cloned().map(Box::new);
+    // A clone that no service has mounted counts as expendable, but somebody may have backed it up.
+    if tx.view().is_expendable(old) && (backup.is_none() || old.disposal.is_purged) {
         return tx.remove_history(&data);
     }
     if old.volume.removing {
-        let backup = tx.view().backup_status(&old.volume.name).cloned().map(Box::new);
         tx.edit_history(&data, |history| {
             history.deleted_by.clone_from(&old.disposal.deleted_by);
             history.backup = backup;

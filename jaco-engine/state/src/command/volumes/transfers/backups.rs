@@ -188,7 +188,9 @@ fn may_have_backup(state: &State, record: &VolumeRecord) -> bool {
             let is_complete = copy.role == CopyRole::Standing && copy.taken_at.is_some();
             is_complete && copy.node != own_node && copy.find_volume(&volume.name).is_some()
         });
-        if has_copy && state.copy_policy(std::slice::from_ref(&volume)).interval.is_some() {
+        let is_wanted = state.copy_policy(std::slice::from_ref(&volume)).interval.is_some()
+            || (state.follows(Rules::V0_1_4) && !state.backup_policy(&volume).is_off);
+        if has_copy && is_wanted {
             return true;
         }
         // Many images declare volumes that they never write to.

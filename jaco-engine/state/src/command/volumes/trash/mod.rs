@@ -14,7 +14,10 @@ use jaco_model::{
     pb,
 };
 
-use super::{leftovers::RETENTION_TIME, records::check_node};
+use super::{
+    leftovers::{RETENTION_TIME, keep_for_good},
+    records::check_node,
+};
 use crate::{
     command::{Outcome, rejection::Rejection},
     state::{Disposal, Rules, State, Transaction, VolumeRecord, payload, row::Row},
@@ -106,8 +109,15 @@ pub(super) fn move_to_trash(
 }
 
 /// Gives the copies of a deleted volume the week that its own data does not get, because that data
-/// does not reach the trash.
+/// does not reach the trash. If the data was to be set aside, its newest copy stays for good.
 pub(super) fn trash_copies_instead(tx: &mut Transaction<'_>, record: &VolumeRecord) {
+    if record.disposal.is_set_aside {
+        if let Some(newest) = tx.view().find_promotable_copy(&record.volume.name).cloned() {
+            keep_for_good(tx, newest, "the data that a rollback was to set aside is missing");
+        }
+        return;
+    }
+
     let copies = tx.select_copies(|copy| {
         copy.taken_at.is_some() && copy.find_volume(&record.volume.name).is_some()
     });
