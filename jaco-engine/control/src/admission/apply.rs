@@ -249,7 +249,17 @@ impl<'a> RequestedManifest<'a> {
             let is_left = lineage.is_some() && state.volume_record(name, *node).is_none();
             is_left.then_some(VolumeRecord { confirmed: true, lineage, ..record })
         };
-        directories.chain(volumes).filter_map(recall).collect()
+        let mut recalled = Vec::from_iter(directories.chain(volumes).filter_map(recall));
+
+        // Once a volume has its row, nothing looks for its spares any more.
+        for spare in found.iter().filter(|record| record.spare) {
+            let mut namesakes = recalled.iter().filter(|row| row.volume.name == spare.volume.name);
+            let is_listed = namesakes.clone().any(|row| row.volume.node == spare.volume.node);
+            if !is_listed && namesakes.next().is_some() {
+                recalled.push(spare.clone());
+            }
+        }
+        recalled
     }
 
     /// Lists the sent directories whose files the choice of storage compares, without those that the caller may not read.

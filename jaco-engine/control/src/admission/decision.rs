@@ -129,7 +129,7 @@ impl RequestedManifest<'_> {
             return Ok(Admission::Lacks(MissingFacts::FetchedPorts { images, tags, warnings }));
         }
         admitted.set_route_ports(state, &facts.images.ports, request.dry_run)?;
-        admitted.choose_safety_point(as_heir, keyring, request.safety_point)?;
+        admitted.choose_safety_point(as_heir, keyring, &facts.storage, request.safety_point)?;
 
         let (after, _) = admitted.simulate(state, now);
         let probes = list_port_probes(deployment, state, &after);

@@ -230,9 +230,14 @@ impl NodeTransfers {
         }
 
         let revised = finding.revise(record);
-        if revised.has_data() && !record.spare && state.follows(Rules::V0_1_4) {
+        let has_history = !record.spare && state.follows(Rules::V0_1_4);
+        if has_history && revised.has_data() {
             let on_disk = mark.and_then(|mark| mark.history);
             self.follow_history(state, record, &mut finding, on_disk, file.as_deref());
+        } else if has_history && state.data_history(&recorded).is_none() {
+            let first =
+                observe_data(state, &self.membership.keyring, &revised, self.api.clock.now());
+            finding.history = first.map(Box::new);
         }
 
         if finding.revise(record) == *record

@@ -3,12 +3,14 @@
 use jaco_manifest::Diagnostic;
 use jaco_model::{
     error::ApiError,
-    model::{ServiceDefinition, ServiceName, UpdatePolicy, shorten_digest, units},
+    model::{ServiceDefinition, ServiceName, StorageName, UpdatePolicy, shorten_digest, units},
 };
 use jaco_state::{command::SafetyRequest, seal::Keyring, state::State};
 
 use super::earlier_versions::recall_images;
-use crate::admission::{AdmittedManifest, TagMeaning, TagMeanings, deploy::open_container};
+use crate::admission::{
+    AdmittedManifest, StorageFacts, TagMeaning, TagMeanings, deploy::open_container,
+};
 
 impl AdmittedManifest {
     /// Leaves tags at their current builds if updates to their new builds were rolled back.
@@ -65,11 +67,12 @@ impl AdmittedManifest {
         &mut self,
         state: &State,
         keyring: &Keyring,
+        facts: &StorageFacts,
         option: Option<bool>,
     ) -> Result<(), ApiError> {
         let name = &self.document.deployment;
         let is_deleted = state.deployment(name).is_none();
-        if is_deleted && !self.has_kept_data(state) {
+        if is_deleted && !self.has_kept_data(state, facts) {
             return Ok(());
         }
 
@@ -89,11 +92,16 @@ impl AdmittedManifest {
             }
         }
         let key = changed.first().and_then(|(_, schedule)| schedule.updates.safety_point);
+        // A node that could not identify some data cannot copy it either, and the apply would fail.
+        let is_readable = |data: &StorageName| {
+            let record = state.used_volume(data);
+            record.is_some_and(|record| record.is_marked || record.directory.is_some())
+        };
         let is_protected = changed.iter().any(|(service, schedule)| {
             // No revision is left to which a rollback could return, and nobody has seen the image on this data.
-            let meets_kept_data = is_deleted
-                && remembered.contains_key(*service)
-                && !state.list_written_data(name, service, schedule).is_empty();
+            let mut written = state.list_written_data(name, service, schedule).into_iter();
+            let meets_kept_data =
+                is_deleted && remembered.contains_key(*service) && written.any(is_readable);
             meets_kept_data || self.writes_protected_data(state, service, schedule)
         });
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_model::model::{
-    CopyId, CopyRole, DeploymentName, ServiceDefinition, StorageName, Timestamp, Volume,
+    CopyId, CopyRole, DeploymentName, Mount, ServiceDefinition, StorageName, Timestamp, Volume,
 };
 use jaco_state::{
     command::{ApplyDeployment, EarlierVersion},
@@ -12,7 +12,7 @@ use jaco_state::{
 };
 
 use crate::admission::{
-    AdmittedManifest, apply::seal_containers, unpin, volumes::comparison::find_policy,
+    AdmittedManifest, StorageFacts, apply::seal_containers, unpin, volumes::comparison::find_policy,
 };
 
 /// Returns the images to which the data of a deployment belongs.
@@ -43,12 +43,13 @@ impl AdmittedManifest {
         abandoned.map(inherit).collect()
     }
 
-    /// Returns whether its services write to data that its deployment has had before.
-    pub(super) fn has_kept_data(&self, state: &State) -> bool {
+    /// Returns whether its services write to data that exists before its deployment does.
+    pub(super) fn has_kept_data(&self, state: &State, facts: &StorageFacts) -> bool {
         let name = &self.document.deployment;
         let has_data = |data: &StorageName| {
+            let record = state.used_volume(data);
             !find_policy(&self.document, data).is_disposable
-                && state.used_volume(data).is_some_and(VolumeRecord::has_data)
+                && record.map_or_else(|| facts.has_files(data), VolumeRecord::has_data)
         };
         let services = self.document.services.iter();
         let mut written = services
@@ -97,9 +98,18 @@ impl AdmittedManifest {
         let mut document = self.document.clone();
         for (service, (schedule, container)) in &mut document.services {
             let Some(image) = images.get(service) else { return self.without_services() };
-            if *image != container.image {
-                container.image.clone_from(image);
-                schedule.image = unpin(image).to_owned();
+            if *image == container.image {
+                continue;
+            }
+            container.image.clone_from(image);
+            schedule.image = unpin(image).to_owned();
+
+            // The new files may rely on their image to declare a volume that the earlier ones named.
+            for row in state.anonymous_volumes_of(&self.document.deployment) {
+                let is_covered = container.mounts.iter().any(|mount| mount.target == row.path);
+                if row.replica.service == *service && !is_covered {
+                    container.mounts.push(Mount::volume("", &row.path));
+                }
             }
         }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use jaco_model::model::{
-    DeploymentName, DeploymentPhase, Intent, MountSource, Replica, ServiceName, Timestamp, Volume,
+    DeploymentName, Intent, MountSource, Replica, ServiceName, Timestamp, Volume,
 };
 use jaco_state::{
     assignment::depend::has_started,
@@ -53,7 +53,11 @@ pub fn observe_data(
 ) -> Option<DataHistory> {
     let known = state.data_history(&record.data_lineage());
     // The replicas of a restored state say nothing about data that may be newer.
-    if !state.follows(Rules::V0_1_4) || record.check != RestoreCheck::Passed || !record.has_data() {
+    if !state.follows(Rules::V0_1_4) || record.check != RestoreCheck::Passed {
+        return known.cloned();
+    }
+    // Missing data keeps its history, but needs one if it was lost under an earlier release.
+    if !record.has_data() && known.is_some() {
         return known.cloned();
     }
 
@@ -133,18 +137,15 @@ impl<'a> Observer<'a> {
         newest.into_values().filter_map(describe).collect()
     }
 
-    /// Lists the services that are stopped or scaled to zero. They stand in for the unknown writers
-    /// of an import or of an earlier release, because they may not run before they are renamed.
+    /// Lists the services that would write to the volume if they ran. They stand in for the unknown
+    /// writers of an import or of an earlier release, because they may be renamed before they run.
     fn list_resting(&self) -> Vec<WritingService<'a>> {
         let Volume { name: data, deployment, .. } = &*self.record.volume;
         let Some(active) = self.state.active_revision(deployment) else { return Vec::new() };
-        let row = self.state.deployment(deployment);
-        let is_stopped = row.is_some_and(|row| row.phase == DeploymentPhase::Stopped);
 
         let mut resting = Vec::new();
         for (name, planned) in &active.services {
-            let schedule = &planned.schedule;
-            if (is_stopped || schedule.replicas == 0) && schedule.written_data().contains(&data) {
+            if planned.schedule.written_data().contains(&data) {
                 let applied_at = active.at;
                 resting.push(WritingService { name, planned, anonymous_path: None, applied_at });
             }

@@ -70,6 +70,13 @@ pub(crate) struct StorageFacts {
 }
 
 impl StorageFacts {
+    /// Returns whether a node has reported a volume of this name that is not empty.
+    pub(crate) fn has_files(&self, name: &StorageName) -> bool {
+        let mut inventories = self.inventories.iter().flat_map(Inventories::values);
+        inventories
+            .any(|inventory| inventory.volumes.get(name).is_some_and(|found| !found.is_empty))
+    }
+
     /// Returns whether a volume that a node has reported has lost its row since the node was asked.
     /// The apply would take it for data that is there, and its services would wait for ever.
     pub(crate) fn is_outdated(&self, when_asked: &State, state: &State) -> bool {

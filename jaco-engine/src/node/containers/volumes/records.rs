@@ -10,7 +10,7 @@ use std::{
 use jaco_control::admission::{VolumeCreator, VolumeQuery, open_definition, pinned_host_paths};
 use jaco_model::model::{
     Actor, AssignedVolumes, Assignment, DeploymentName, FILE_VOLUME_PREFIX, Report, StorageName,
-    unnamed_file_path,
+    Volume, unnamed_file_path,
 };
 use jaco_raft::retry::Backoff;
 use jaco_runtime::container::RuntimeError;
@@ -104,6 +104,12 @@ impl NodeVolumes {
                 {
                     found.push(self.create_record(name, deployment));
                 }
+                // A host that joins again still has the external volumes that have moved away. No
+                // copy can take their place, so the cluster must know them as spares.
+                (None, _) if is_inventory && adopted && !volume.is_empty => {
+                    let used = state.used_volume(name).filter(|used| used.confirmed);
+                    found.extend(used.map(|used| self.create_spare(&used.volume)));
+                }
                 _ => {}
             }
         }
@@ -179,6 +185,12 @@ impl NodeVolumes {
             confirmed: true,
             ..VolumeRecord::new(name, self.membership.id, deployment, false)
         }
+    }
+
+    fn create_spare(&self, used: &Volume) -> VolumeRecord {
+        let Volume { name, deployment, external, .. } = used;
+        let record = VolumeRecord::new(name, self.membership.id, deployment, *external);
+        VolumeRecord { confirmed: true, adopted: true, spare: true, ..record }
     }
 
     /// Records the sent files that containers have written to. `watched` contains the files without

@@ -292,6 +292,57 @@ async fn a_rollback_with_data_sets_aside_the_volumes_that_were_added() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_copy_of_an_added_volume_is_set_aside_if_the_volume_has_vanished() {
+    let mut shop = Shop::with_rows().await;
+    shop.apply_saved(&with_image(database_of(&["data", "wal"]), "acme/postgres:16")).await;
+    shop.write("shop/wal", "log");
+    shop.back_up("shop/wal").await;
+    let (host, _) = shop.locate("shop/wal");
+    shop.client().stop(&name("shop")).await.unwrap();
+    shop.settle().await;
+    shop.site.cluster.host(host).engine().remove_volume("jaco_shop_wal").await.unwrap();
+
+    shop.roll_back_with_data().await;
+    shop.skip(9 * DAY).await;
+
+    let copy = shop.site.state().find_newest_copy("jaco_shop_wal").cloned().unwrap();
+    let file = shop.site.locate_copy(&copy.node, &copy.id).join("jaco_shop_wal/file");
+    assert_eq!(fs::read_to_string(file).unwrap(), "log");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_first_apply_saves_data_whose_image_is_unknown() {
+    let shop = Shop::start().await;
+    let request = VolumeRequest { name: "tables".to_owned(), ..VolumeRequest::default() };
+    shop.site.cluster.host(1).engine().create_volume(&request).await.unwrap();
+    fs::write(shop.site.locate_host(1).join("tables/file"), "rows").unwrap();
+    let mut compose = database_of(&["data"]);
+    compose["volumes"]["data"] = json!({"name": "tables", "external": true});
+
+    shop.apply_saved(&compose).await;
+    shop.write(DATA, "ruins");
+
+    shop.find_copy_with("rows").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_earlier_image_keeps_the_volume_that_only_the_new_one_declares() {
+    let shop = Shop::start().await;
+    for host in shop.site.cluster.hosts() {
+        host.engine().image_declares("wiki:2", "/data");
+    }
+    let first = json!({"services": {"wiki": {"image": "wiki:1", "volumes": ["/data"]}}});
+    shop.apply(&first, &json!({})).await;
+    shop.write(DATA, "pages");
+    shop.delete(false).await;
+    shop.apply(&json!({"services": {"wiki": {"image": "wiki:2"}}}), &json!({})).await;
+
+    shop.roll_back_with_data().await;
+
+    assert_eq!(shop.read(DATA), "pages");
+}
+
+#[tokio::test(start_paused = true)]
 async fn later_applies_do_not_shorten_the_expiry_of_a_safety_point() {
     let nightly = json!({"data": {"backup": "0 3 * * *"}});
     let mut shop = Shop::with(&database_of(&["data"]), &nightly).await;
@@ -425,6 +476,24 @@ async fn an_external_volume_that_was_left_is_told_from_its_spare() {
 
     shop.apply(&compose, &json!({})).await;
     assert_eq!(shop.read(DATA), "newer rows");
+    assert_eq!(shop.site.state().volume_records().filter(|record| record.spare).count(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_avoids_the_host_that_has_returned_with_an_outdated_external_volume() {
+    let (mut shop, compose) = Shop::with_external_rows("acme/postgres:15").await;
+    let former = shop.node_of(DATA);
+    shop.finish(shop.volume(DATA).start_move(&MoveOptions::new()).await).await;
+    shop.write(DATA, "newer rows");
+    shop.give_up(&former).await;
+    sleep(Duration::from_secs(10)).await;
+    shop.join(&former).await;
+    shop.settle().await;
+
+    shop.apply(&compose, &json!({"data": {"copy": "10s"}})).await;
+
+    assert_eq!(shop.site.state().volume_records().filter(|record| record.spare).count(), 1);
+    assert_ne!(shop.find_copy_with("newer rows").await.node, former);
 }
 
 #[tokio::test(start_paused = true)]

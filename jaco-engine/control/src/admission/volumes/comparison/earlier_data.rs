@@ -6,7 +6,7 @@ use jaco_model::model::{
 };
 use jaco_state::state::{DataHistory, DataWriter, VolumeRecord, is_host_path};
 
-use super::{Comparison, Finding};
+use super::{Comparison, Finding, tell_apart};
 use crate::admission::{
     VisibleDeployments,
     volumes::{
@@ -130,12 +130,16 @@ impl<'a> Comparison<'a> {
     }
 
     /// Finds a volume that a deletion has missed, for example on a host from which it had failed
-    /// over. Storage that somebody else has created may have anything.
+    /// over.
     fn check_leftover(&self, name: &StorageName, found: &FoundVolume) -> Option<Finding> {
-        if is_host_path(name) || found.is_foreign() || self.state.volume(name).is_some() {
+        if is_host_path(name) || self.state.volume(name).is_some() {
             return None;
         }
-        let mut trash = self.state.copies().filter(|copy| copy.role == CopyRole::Trash);
+        // A deletion leaves a foreign volume in place, and only its copies go to the trash.
+        let is_later = |copy: &&VolumeCopy| {
+            copy.role == CopyRole::Trash && (copy.was_in_use || !found.is_foreign())
+        };
+        let mut trash = self.state.copies().filter(is_later);
         let deleted = trash.find_map(|copy| copy.find_volume(name))?;
 
         let hint = self.suggest_recovery(&deleted.id)?;
@@ -211,8 +215,8 @@ impl<'a> Comparison<'a> {
         alike
     }
 
-    /// Lists the data to which the service of an access, or its image, has written before the active
-    /// revision, in this deployment or in a `previous` one.
+    /// Lists the data that has had the id of an access, or to which its service or its image has
+    /// written before the active revision, in this deployment or in a `previous` one.
     fn list_own_data(
         &self,
         access: &DataAccess<'_>,
@@ -223,6 +227,7 @@ impl<'a> Comparison<'a> {
             .before
             .iter()
             .any(|old| old.service == access.service && old.mount.target == access.mount.target);
+        let id = self.describe(&access.name_storage());
         let own = self.list_alike(access).into_iter().filter(move |(history, writer)| {
             let name = &history.volume.name;
             let is_anonymous =
@@ -235,7 +240,9 @@ impl<'a> Comparison<'a> {
                 || (is_anonymous
                     && writer.service != *access.service
                     && self.next.services.contains_key(&writer.service));
-            let is_same = writer.service == *access.service || self.runs_same_image(access, writer);
+            let is_same = history.volume.id == *id
+                || writer.service == *access.service
+                || self.runs_same_image(access, writer);
             let is_own = [self.deployment, previous].contains(&&history.volume.deployment);
             is_own && is_same && !is_mounted && !has_other
         });
@@ -263,8 +270,9 @@ impl<'a> Comparison<'a> {
                 None => self.suggest_recovery(earlier)?,
             };
             let message = format!(
-                "{id} starts empty, although {} has had its data in {earlier}",
-                access.service
+                "{id} starts empty, although {} has had its data in {}",
+                access.service,
+                tell_apart(&id, earlier, &history.volume.name)
             );
             let is_harmful = !self.has_deleted(history.deleted_by.as_ref());
             Some(Finding::new(is_harmful, Hazard::VolumeDetached, message, hint))
@@ -311,6 +319,7 @@ impl<'a> Comparison<'a> {
             .find_map(|other| self.find_holder(other))?;
 
         let [id, later] = [record, newer].map(|record| self.state.volume_id(record));
+        let later = tell_apart(&id, &later, &newer.volume.name);
         let service = access.service;
         let message = match own {
             Some(_) => {

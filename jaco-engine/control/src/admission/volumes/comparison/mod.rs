@@ -17,7 +17,7 @@ use jaco_model::model::{
 };
 use jaco_state::{
     seal::Keyring,
-    state::{State, StorageCondition, VolumeRecord},
+    state::{State, StorageCondition, VolumeRecord, is_host_path},
 };
 
 pub(in crate::admission) use self::protection::find_policy;
@@ -108,6 +108,18 @@ impl Finding {
     fn new(is_harmful: bool, hazard: Hazard, message: String, hint: impl Into<String>) -> Self {
         let kind = if is_harmful { Self::Harm } else { Self::Doubt };
         kind(hazard, message, hint.into())
+    }
+}
+
+/// Names storage in a sentence about `first`. A path keeps its id when it gets other storage, so
+/// both may have the same.
+fn tell_apart(first: &str, id: &str, name: &StorageName) -> String {
+    if id != first {
+        id.to_owned()
+    } else if is_host_path(name) {
+        format!("the directory {name}")
+    } else {
+        format!("the volume {name}")
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jaco_model::model::{DeploymentDefinition, Hazard, StorageName, VolumeKind, VolumeRef};
 use jaco_state::state::{DataHistory, DataWriter, VolumeRecord};
 
-use super::{Comparison, Finding, RevisionCause};
+use super::{Comparison, Finding, RevisionCause, tell_apart};
 use crate::admission::volumes::{
     access::DataAccess, databases::is_database_writer, locate::describe_volume,
     named::original_name,
@@ -78,10 +78,8 @@ impl Comparison<'_> {
             return self.check_tables(active, old, &kept);
         }
 
-        let instead = match successor.map(|new| (self.describe(&new.name_storage()), new.volume()))
-        {
-            Some((next, Some(volume))) if next == id => format!(", but the volume {volume}"),
-            Some((next, _)) => format!(", but {next}"),
+        let instead = match successor.map(DataAccess::name_storage) {
+            Some(next) => format!(", but {}", tell_apart(&id, &self.describe(&next), &next)),
             None => String::new(),
         };
         // A new service may take the data over, and a rollback may just take away what was added.
