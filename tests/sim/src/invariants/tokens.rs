@@ -2,19 +2,20 @@
 //!
 //! Tokens are remembered by the name that the compose file has for the data, not by service. A renamed service must
 //! therefore find its predecessor's token, and a rollback the token that the older revision had. A manifest that names other
-//! data changes no token.
+//! data changes no token. That includes a restored revision whose relative directory had other storage.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
-use jaco_model::model::{Availability, DeploymentPhase};
+use jaco_model::model::{Availability, DeploymentPhase, RevisionOrigin};
 use jaco_state::state::State;
 
 use super::{Broken, Invariant};
 use crate::{
     scenario::{DataName, DataSource, Layout, Operation},
+    workloads::named,
     world::{
         self, World,
         data::{
@@ -55,14 +56,21 @@ struct ExpectedToken {
     given_up_by: BTreeSet<usize>,
     /// True if a restore has given the data up.
     is_given_up_by_restore: bool,
+    /// True if a rollback has returned to other storage.
+    is_given_up_by_rollback: bool,
     /// True if the data is newer than the restored backup, so that the cluster can only know it by asking its node.
     is_newer_than_backup: bool,
 }
 
 impl ExpectedToken {
     fn new(token: DataToken) -> Self {
-        let given_up_by = BTreeSet::new();
-        Self { token, given_up_by, is_given_up_by_restore: false, is_newer_than_backup: false }
+        Self {
+            token,
+            given_up_by: BTreeSet::new(),
+            is_given_up_by_restore: false,
+            is_given_up_by_rollback: false,
+            is_newer_than_backup: false,
+        }
     }
 
     fn is_given_up(&self, name: DataName, world: &World) -> bool {
@@ -75,7 +83,26 @@ impl ExpectedToken {
                 _ => !recorded.is_refused(),
             }
         };
-        self.is_given_up_by_restore || self.given_up_by.iter().any(counts)
+        self.is_given_up_by_restore
+            || self.is_given_up_by_rollback
+            || self.given_up_by.iter().any(counts)
+    }
+
+    /// Returns whether the active revision is a restored one with other storage for a directory.
+    fn is_left_by_rollback(&self, name: DataName, state: &State) -> bool {
+        let owner = name.owner.filter(|_| name.source == DataSource::Directory);
+        let Some(active) = owner.and_then(|owner| state.active_revision(&named(owner.name())))
+        else {
+            return false;
+        };
+        if !matches!(active.origin, RevisionOrigin::Rollback(_) | RevisionOrigin::AutoRollback(_)) {
+            return false;
+        }
+
+        let DataToken { host, storage, .. } = &self.token;
+        let own = if self.token.is_directory() { &format!("{host}:{storage}") } else { storage };
+        let mut paths = active.services.values().flat_map(|own| own.schedule.relative_paths());
+        paths.any(|(stored, _)| stored.as_str() != own)
     }
 
     /// Returns whether an operation that is under way gives the data up if it succeeds.
@@ -142,11 +169,18 @@ fn drops_anonymous_volume(layout: &Layout, name: DataName) -> bool {
 impl Tokens {
     /// Marks the data that the operations under way give up.
     fn follow_operations(&mut self, world: &World) {
+        let state = world.newest_state();
+        for (name, expected) in &mut self.expected {
+            expected.is_given_up_by_rollback |= expected.is_left_by_rollback(*name, &state);
+        }
         for &number in world.operations.under_way() {
             let recorded = world.operations.operation(number);
             for (name, expected) in &mut self.expected {
                 if expected.is_affected_by(*name, recorded, world) {
                     expected.given_up_by.insert(number);
+                    // An apply cannot warn of a host that the restored cluster has never had.
+                    let is_member = state.node_named(&named(&expected.token.host)).is_some();
+                    expected.is_given_up_by_restore |= expected.is_newer_than_backup && !is_member;
                 }
             }
         }

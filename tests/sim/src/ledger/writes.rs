@@ -48,6 +48,8 @@ pub(crate) struct WriteLedger {
     acknowledged_at: BTreeMap<Write, Timestamp>,
     /// The write that each one has followed in its volume.
     predecessors: BTreeMap<Write, Write>,
+    /// The writes that have replaced all their predecessors.
+    ruins: BTreeSet<Write>,
 }
 
 impl WriteLedger {
@@ -111,15 +113,19 @@ impl WriteLedger {
     /// Acknowledges a write that has replaced all others, up to `ruined`.
     pub(crate) fn acknowledge_ruin(&mut self, volume: &str, ruined: Option<Write>) -> Write {
         let write = self.acknowledge(volume, ruined);
-        self.predecessors.remove(&write);
+        self.ruins.insert(write);
         write
     }
 
     /// Returns whether the data that ends with `last` contains a write.
     pub(crate) fn descends_from(&self, last: Write, write: Write) -> bool {
-        let mut chain =
-            std::iter::successors(Some(last), |earlier| self.predecessors.get(earlier).copied());
-        chain.any(|earlier| earlier == write)
+        let mut chain = self.trace_back(last);
+        chain.find(|earlier| *earlier == write || self.ruins.contains(earlier)) == Some(write)
+    }
+
+    /// Lists a write and all that it has followed, the newest first.
+    fn trace_back(&self, last: Write) -> impl Iterator<Item = Write> {
+        std::iter::successors(Some(last), |earlier| self.predecessors.get(earlier).copied())
     }
 
     /// Checks a promotion of data that ends with `last`, and that was set aside at a time. If the
@@ -134,10 +140,12 @@ impl WriteLedger {
         let is_later =
             |write: &Write| self.acknowledged_at.get(write).is_some_and(|at| *at > set_aside_at);
         match newest.filter(is_later) {
-            Some(newest) if !self.descends_from(newest, last) => Err(Violation {
-                invariant: "a promotion does not bring back replaced data",
-                what: format!("{volume} gets {last:?}, which {newest:?} does not follow from"),
-            }),
+            Some(newest) if self.trace_back(newest).all(|earlier| earlier != last) => {
+                Err(Violation {
+                    invariant: "a promotion does not bring back replaced data",
+                    what: format!("{volume} gets {last:?}, which {newest:?} does not follow from"),
+                })
+            }
             _ => Ok(()),
         }
     }
@@ -170,6 +178,15 @@ impl WriteLedger {
     pub(crate) fn open_volume(&mut self, volume: &str) {
         let id = to_ledger_id(volume);
         self.open(|other| other == id);
+    }
+
+    /// Works like [`Self::open`] for the volumes that have an archive to which no service has added.
+    pub(crate) fn open_imported(&mut self, selects: impl Fn(&str) -> bool) {
+        for (volume, expected) in &mut self.expected {
+            let is_imported =
+                expected.last.is_some_and(|last| !self.acknowledged_at.contains_key(&last));
+            expected.is_open |= is_imported && selects(volume);
+        }
     }
 
     /// Records that a command has deleted a directory's volume. The directory itself stays.

@@ -97,6 +97,11 @@ impl DataService {
     pub const fn mounts(self, source: DataSource) -> bool {
         self.sources & source.bit() != 0
     }
+    /// Returns whether only its image declares its anonymous volume.
+    #[must_use]
+    pub const fn leaves_volume_to_image(self) -> bool {
+        self.mounts(DataSource::Anonymous) && self.version % 4 >= 2
+    }
     /// Returns the sources that it mounts.
     pub fn mounted(self) -> impl Iterator<Item = DataSource> {
         DataSource::ALL.into_iter().filter(move |source| self.mounts(*source))

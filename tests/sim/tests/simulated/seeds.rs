@@ -19,7 +19,7 @@ const FIRST_SEEDS: RangeInclusive<u64> = 1..=8;
 const FOUND_SOMETHING: [u64; 6] = [100, 115, 362, 835, 1031, 1_816_810_373];
 
 /// These seeds have found bugs about data.
-const FOUND_DATA_BUGS: [u64; 19] = [
+const FOUND_DATA_BUGS: [u64; 21] = [
     9,             // a host directory on the wrong node
     36,            // a deleted volume that a deployment with a spare still needed
     51,            // an anonymous volume left behind
@@ -39,6 +39,8 @@ const FOUND_DATA_BUGS: [u64; 19] = [
     1_568_829_717, // a writer that had outlived the reinstallation of its node
     2_034_095_859, // a volume that the restored backup had planned on another node
     3_337_734_363, // a lost response to a join after a restore
+    4_171_250_667, // a rollback to the directory that a volume had replaced before its first use
+    400_227,       // a dropped volume that was listed as an anonymous one
 ];
 
 /// Runs the first seeds of a kind. Such a seed is another run whenever a workload learns something.

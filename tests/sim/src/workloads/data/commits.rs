@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use jaco_client::{RepoOptions, SyncOptions};
 use jaco_model::model::{
-    CopyPolicy, CopyRole, DeploymentName, Hazard, StackState, StackStatus, StorageName,
+    CopyPolicy, CopyRole, DeploymentName, Hazard, RevisionOrigin, StackState, StackStatus,
+    StorageName,
 };
 use jaco_state::state::State;
 use rand::RngExt as _;
@@ -35,7 +36,9 @@ fn list_rules(state: &State, name: &DeploymentName) -> BTreeMap<StorageName, Cop
 /// Describes the harm that a commit has done between two states, if any.
 fn find_harm(before: &State, after: &State, project: &Project) -> Option<String> {
     let name = &named(project.name);
-    let services = after.active_revision(name)?.services.values();
+    // A commit that has failed already has given way to a revision from before the last one.
+    let active = after.active_revision(name).filter(|own| own.origin == RevisionOrigin::Apply)?;
+    let services = active.services.values();
     let written = Vec::from_iter(services.flat_map(|service| service.schedule.written_data()));
 
     for (data, old) in list_rules(before, name).into_iter().filter(|(_, old)| !old.is_disposable) {

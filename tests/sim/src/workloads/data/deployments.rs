@@ -93,7 +93,6 @@ impl Operator<'_> {
         if self.accept(result).is_none() {
             return Ok(Attempt::Made);
         }
-        self.own.has_forgotten_images |= !self.world.is_upgraded();
         if deletion == Deletion::Purge {
             self.world.ledger.expiries.exempt(name.clone());
         }
@@ -183,7 +182,7 @@ impl Operator<'_> {
             let mut writers = list_writers(&run.world.site).into_iter();
             writers.find(|writer| writer.deployment == name.as_str() && writer.volumes.len() == 2)
         };
-        let has_two_volumes = is_database(self, &source).is_some();
+        let original = is_database(self, &source);
 
         let client = self.world.site.client();
         let creation = tokio::spawn(async move {
@@ -200,9 +199,10 @@ impl Operator<'_> {
         let is_created = self.accept(result).is_some();
         self.settle(&preview).await?;
 
+        // After a rollback, the files may name other volumes than the database has.
         if is_created
-            && has_two_volumes
-            && let Some(database) = is_database(self, &preview)
+            && let Some((original, database)) = original.zip(is_database(self, &preview))
+            && list_keys(&original) == list_keys(&database)
         {
             check_one_instant(&database.volumes)?;
         }
@@ -212,6 +212,10 @@ impl Operator<'_> {
         }
         self.settle(&preview).await
     }
+}
+
+fn list_keys(writer: &Writer) -> Vec<&str> {
+    writer.volumes.iter().filter_map(|(id, _)| Some(id.split_once('/')?.1)).collect()
 }
 
 /// Checks that the last writes of a database's two volumes were made together.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use jaco_model::model::{RecoverySource, Volume};
+use jaco_model::model::{NodeName, RecoverySource, Volume, VolumeRef};
 
 use super::{
     exposure::{Disaster, Promise},
@@ -61,21 +61,39 @@ impl Operator<'_> {
         self.destroy_disk_of(self.world.site.find_host(&node)).await?;
         let faults = self.world.fault_count;
 
-        for promise in
-            promises.iter().filter(|promise| promise.point.source == RecoverySource::Copy)
-        {
-            // One promotion brings all volumes of a copy, and a failover may have been faster.
-            if self.world.site.state().live_volume(&promise.volume.name, &node).is_some() {
-                self.promote(&promise.volume.id).await?;
-            }
-        }
+        let copied = promises.iter().filter(|promise| promise.point.source == RecoverySource::Copy);
+        let copied = Vec::from_iter(copied.map(|promise| promise.volume.clone()));
+        self.promote_each(&copied, &node).await?;
 
-        // A restore does not pass over a backup that may come back with its node.
+        // A restore does not pass over a backup that may come back with its node, nor a promotion
+        // over a volume that was added after the copy.
         let state = self.world.site.state();
-        if state.backup_statuses().any(|status| status.find_storing_node() == Some(&node)) {
+        let is_refused = |volume: &VolumeRef| state.live_volume(&volume.name, &node).is_some();
+        let refused = Vec::from_iter(copied.into_iter().filter(is_refused));
+        let has_backups =
+            state.backup_statuses().any(|status| status.find_storing_node() == Some(&node));
+        // Under 0.1.3, the removal lets a volume without rules of its own start empty.
+        if !self.world.is_upgraded() {
+            promises.retain(|promise| !refused.contains(&promise.volume));
+        }
+        if has_backups || !refused.is_empty() {
             self.remove_node_by_force(false).await?;
+            self.promote_each(&refused, &node).await?;
         }
         self.restore_and_check(promises, faults).await
+    }
+
+    /// Promotes the copies of the volumes that a node has had.
+    async fn promote_each(&mut self, volumes: &[VolumeRef], lost: &NodeName) -> Checked<()> {
+        for volume in volumes {
+            // One promotion brings all volumes of a copy, and a failover may have been faster.
+            let state = self.world.site.state();
+            let used = state.used_volume(&volume.name).filter(|record| record.confirmed);
+            if used.is_none_or(|record| state.node_name(record.volume.node) == *lost) {
+                self.promote(&volume.id).await?;
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn lose_all_hosts(&mut self) -> Checked {

@@ -52,8 +52,6 @@ pub struct DataWorkload {
     uses_share: bool,
     /// True if no member had an earlier version during the set-up.
     has_begun_upgraded: bool,
-    /// True if an earlier version has deleted a deployment, and so has forgotten its images.
-    has_forgotten_images: bool,
     /// The number of commits so far.
     commits: u32,
     /// The number of times that it has accepted a start on other data than the last.
@@ -85,7 +83,6 @@ impl DataWorkload {
             is_alone,
             uses_share: false,
             has_begun_upgraded: world.is_upgraded(),
-            has_forgotten_images: false,
             commits: 0,
             detachments: 0,
             last_update: None,

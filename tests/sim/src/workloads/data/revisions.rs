@@ -15,7 +15,12 @@ use super::{
 };
 use crate::{
     invariants::require,
-    ledger::{backups::DEFAULT_KEEP, files, list_writers, names::to_application, select_volumes},
+    ledger::{
+        backups::DEFAULT_KEEP,
+        files, list_writers,
+        names::{to_application, to_ledger_id},
+        select_volumes,
+    },
     workloads::named,
     world::data::manifest::resolve_in,
 };
@@ -132,8 +137,14 @@ impl Operator<'_> {
 
         if is_upgraded && self.world.fault_count == faults {
             self.check_protection(&name)?;
-            let is_remembered = was_deleted && !self.own.has_forgotten_images;
-            if is_remembered && project.saves_tables() && self.own.detachments == detachments {
+            // Only its mark tells an apply of a directory's data, and 0.1.3 has written none.
+            let is_known =
+                project.storage != TableStorage::Directory || self.own.has_begun_upgraded;
+            if was_deleted
+                && is_known
+                && project.saves_tables()
+                && self.own.detachments == detachments
+            {
                 self.check_saved(ruins)?;
             }
         }
@@ -334,6 +345,14 @@ impl Operator<'_> {
         let name = named::<DeploymentName>(old.name);
         if !self.world.site.is_whole() || self.world.site.state().deployment(&name).is_none() {
             return Ok(Attempt::Skipped);
+        }
+
+        // Nothing connects an archive in an unused volume with the services of another deployment.
+        let state = self.world.site.state();
+        let own = state.volume_records().filter(|record| record.volume.deployment == name);
+        for record in own.filter(|record| state.volume_users(record).next().is_none()) {
+            let id = to_ledger_id(&state.volume_id(record));
+            self.world.ledger.writes.open_imported(|volume| volume == id);
         }
 
         self.note(format_args!("rename {name}"));

@@ -99,7 +99,7 @@ fn service(service: DataService, layout: &Layout) -> String {
         0 => "[serve]",
         _ => "[sleep, infinity]",
     };
-    let image_declares = service.mounts(DataSource::Anonymous) && version % 4 >= 2;
+    let image_declares = service.leaves_volume_to_image();
     let image = match image_declares {
         true => IMAGE_WITH_VOLUME.to_owned(),
         false => format!("{}:1", service.repository()),

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, fmt};
 use jaco_model::model::MountSource;
 use jaco_runtime::{container::Container, testing::FakeRuntime};
 
-use super::manifest::definition_of;
+use super::manifest::{IMAGE_WITH_VOLUME, definition_of};
 use crate::scenario::{DataName, DataService, DataSource, Deployment};
 
 /// The identity of the content of a volume or directory. A volume that is created again has a new token.
@@ -103,7 +103,15 @@ impl DataTokens {
                 };
             (DataName::new(deployment, source, service.name()), self.token_of(host, storage))
         };
-        let mounts = service.mounted().map(mount).collect();
+        // The revision before a first apply has an earlier image, which may declare no volume.
+        let has_other_image = !engine.find_image(id).starts_with(IMAGE_WITH_VOLUME);
+        let is_undeclared = |source: &DataSource| {
+            *source == DataSource::Anonymous
+                && service.leaves_volume_to_image()
+                && has_other_image
+                && mounts.iter().all(|mount| mount.target != source.target())
+        };
+        let mounts = service.mounted().filter(|source| !is_undeclared(source)).map(mount).collect();
         let container = DataContainer { name: started.name.clone(), deployment, service, mounts };
         let key = |c: &Container| (host.to_owned(), c.id.clone());
         let others = all.iter().filter(|c| c.status.is_alive() && c.id != started.id);
