@@ -19,7 +19,7 @@ const FIRST_SEEDS: RangeInclusive<u64> = 1..=8;
 const FOUND_SOMETHING: [u64; 6] = [100, 115, 362, 835, 1031, 1_816_810_373];
 
 /// These seeds have found bugs about data.
-const FOUND_DATA_BUGS: [u64; 21] = [
+const FOUND_DATA_BUGS: [u64; 22] = [
     9,             // a host directory on the wrong node
     36,            // a deleted volume that a deployment with a spare still needed
     51,            // an anonymous volume left behind
@@ -41,6 +41,7 @@ const FOUND_DATA_BUGS: [u64; 21] = [
     3_337_734_363, // a lost response to a join after a restore
     4_171_250_667, // a rollback to the directory that a volume had replaced before its first use
     400_227,       // a dropped volume that was listed as an anonymous one
+    402_171,       // an anonymous volume that was taken up again while the quorum was lost
 ];
 
 /// Runs the first seeds of a kind. Such a seed is another run whenever a workload learns something.

@@ -24,7 +24,8 @@ pub(crate) async fn report_volumes(
     mut mounted: watch::Receiver<BTreeMap<ReplicaId, MountedVolumes>>,
 ) {
     let mut state = membership.state.subscribe();
-    let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
+    // A replica that is replaced before its volume is recorded starts without it.
+    let mut backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(2));
     let mut unrecorded = AnonymousVolumes::new();
     loop {
         let newest = state.newest();

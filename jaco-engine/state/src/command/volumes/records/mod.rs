@@ -140,7 +140,9 @@ impl ApplyWithVolumes {
             Some(source) => source.record(tx, &self.apply.deployment)?,
             None => crate::command::repos::release_orphan(tx, &self.apply.deployment),
         }
-        for record in &self.volumes {
+        // Under earlier rules, a spare turns the volume beside it into a spare too.
+        let skips_spares = tx.view().follows(Rules::V0_1_4);
+        for record in self.volumes.iter().filter(|record| !(record.spare && skips_spares)) {
             select(tx, record);
         }
         name_volumes(tx, &self.apply.deployment);
@@ -193,8 +195,15 @@ impl RecordVolumes {
         check_node(tx.view(), self.node)?;
         for record in &self.found {
             let name = &record.volume.name;
-            if record.volume.node != self.node || tx.view().volume_record(name, self.node).is_some()
-            {
+            if record.volume.node != self.node {
+                continue;
+            }
+            if let Some(known) = tx.view().volume_record(name, self.node) {
+                // A replica may have taken up a volume that an earlier version of it had dropped.
+                let is_resumed = !self.is_inventory && !known.volume.removing && !known.spare;
+                if is_resumed && tx.view().follows(Rules::V0_1_4) {
+                    volumes::restore_anonymous_volume(tx, &record.volume);
+                }
                 continue;
             }
             let is_file = name.starts_with(FILE_VOLUME_PREFIX);
