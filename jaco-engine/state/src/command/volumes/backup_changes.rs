@@ -10,7 +10,7 @@ use super::transfers::backups::set_newest;
 use crate::{
     command::{Outcome, rejection::Rejection},
     state::{
-        State, Transaction, payload,
+        Rules, State, Transaction, payload,
         row::{Row, required},
     },
 };
@@ -48,13 +48,31 @@ impl RecordBackupChange {
             {
                 tx.update_backup_status(&status.volume, |status| self.fall_back(&state, status));
             }
-            if self.change == BackupChange::Remove {
-                tx.edit_history(&self.backup.lineages.of(&volume.name), |history| {
-                    history.backup.iter_mut().for_each(|status| self.fall_back(&state, status));
-                });
-            }
+        }
+        if self.change == BackupChange::Remove && state.follows(Rules::V0_1_4) {
+            self.update_heirs(tx, &state);
         }
         Ok(Outcome::Done)
+    }
+
+    /// Updates the data that counts the backup because it was restored from it, perhaps under
+    /// another name, and the data in the trash.
+    fn update_heirs(&self, tx: &mut Transaction<'_>, state: &State) {
+        let counts_it = |status: &VolumeBackupStatus| {
+            let covered = status.coverage.as_ref().map(|coverage| coverage.taken_at);
+            [status.taken_at, covered].contains(&Some(self.backup.taken_at))
+                && status.repository == self.backup.repository
+        };
+        for status in state.backup_statuses().filter(|status| counts_it(status)) {
+            tx.update_backup_status(&status.volume, |status| self.fall_back(state, status));
+        }
+
+        tx.edit_histories(|history| {
+            let Some(status) = history.backup.as_deref_mut() else { return };
+            if counts_it(status) || self.backup.find_volume(&status.volume.name).is_some() {
+                self.fall_back(state, status);
+            }
+        });
     }
 
     /// Keeps a status from promising the backup that is gone.

@@ -350,3 +350,33 @@ async fn an_undeleted_volume_is_not_credited_with_a_backup_that_has_left_with_it
     let exposure = shop.site.state().assess_volumes().remove(0);
     assert_eq!(exposure.if_node_lost.recovery_point(), None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn restored_data_that_returns_from_the_trash_counts_no_backup_that_was_removed() {
+    let shop = Shop::with(&database(&["data"]), &json!({})).await;
+    shop.write("shop/data", "rows");
+    let backup = shop.back_up("shop/data").await;
+    shop.restore("shop/data").await;
+    shop.delete(true).await;
+
+    shop.volume("shop/data").remove_backup(&backup.backup_id()).await.unwrap();
+    shop.finish(shop.volume("shop/data").start_undelete(&UndeleteOptions::new()).await).await;
+
+    let exposure = shop.client().exposure().await.unwrap().volumes.remove(0);
+    assert_eq!(exposure.if_node_lost.recovery_point(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_import_that_no_service_has_mounted_keeps_its_backups_in_the_trash() {
+    let shop = Shop::start().await;
+    let started = shop.import("shop/data", archive(&[("file", "rows")]), &ImportOptions::new());
+    shop.finish(started.await).await;
+    let backup = shop.back_up("shop/data").await;
+    shop.delete(true).await;
+    shop.wait_until("the trash", |state| state.volumes().next().is_none()).await;
+
+    shop.finish(shop.volume("shop/data").start_undelete(&UndeleteOptions::new()).await).await;
+
+    let exposure = shop.client().exposure().await.unwrap().volumes.remove(0);
+    assert_eq!(exposure.if_node_lost.recovery_point().unwrap().taken_at, backup.taken_at);
+}

@@ -289,7 +289,8 @@ impl<'a> Comparison<'a> {
         let unused = own.filter(|volume| !volume.removing && self.is_left_unused(&volume.name));
         let record =
             unused.filter_map(|volume| self.find_valuable(&volume.name)).find(|record| {
-                self.state.data_history(&record.data_lineage()).is_none()
+                let history = self.state.data_history(&record.data_lineage());
+                history.is_none_or(|history| history.writers.is_empty())
                     && self.state.volume_kind(record) != VolumeKind::Anonymous
                     && self.state.volume_users(record).next().is_none()
             })?;

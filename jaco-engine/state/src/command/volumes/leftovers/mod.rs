@@ -5,7 +5,7 @@ use std::time::Duration;
 use jaco_model::model::{CopyRole, DeletionCause, NodeId, StorageName, VolumeCopy};
 
 use super::trash::{move_to_trash, trash_copies_instead};
-use crate::state::{Rules, Transaction, VolumeRecord};
+use crate::state::{DataHistory, Rules, Transaction, VolumeRecord};
 
 /// The time for which replaced and deleted data stays.
 pub(in crate::command) const RETENTION_TIME: Duration = Duration::from_hours(7 * 24);
@@ -47,6 +47,12 @@ fn close_history(tx: &mut Transaction<'_>, old: &VolumeRecord) {
         return tx.remove_history(&data);
     }
     if old.volume.removing {
+        // An import has no history until a service mounts it.
+        let state = tx.view();
+        if backup.is_some() && state.data_history(&data).is_none() && state.follows(Rules::V0_1_4) {
+            let is_lasting = state.is_lasting(&data);
+            tx.put_history(DataHistory { is_lasting, ..DataHistory::new(state, old) });
+        }
         tx.edit_history(&data, |history| {
             history.deleted_by.clone_from(&old.disposal.deleted_by);
             history.backup = backup;
