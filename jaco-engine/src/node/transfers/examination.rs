@@ -39,6 +39,8 @@ pub(super) struct FoundDirectory {
 pub(super) enum Verdict {
     /// The storage has the row's data, and gets its mark.
     Mark,
+    /// The storage has taken the place of lost data, and begins another lineage.
+    Begin,
     /// The row gets the lineage on disk.
     Adopt(Lineage),
     /// The directory has the row's data.
@@ -61,6 +63,8 @@ pub(super) enum NoteVerdict {
 pub(super) struct Circumstances {
     pub(super) is_restored: bool,
     pub(super) is_disposable: bool,
+    /// True if it has not always been a cache, so that it may have copies and backups.
+    pub(super) is_lasting: bool,
     /// True if it is a database, or has rules of its own. People replace other directories, such
     /// as those with configuration, whenever they like.
     pub(super) is_guarded: bool,
@@ -77,6 +81,7 @@ impl Circumstances {
         Self {
             is_restored: state.incarnation() > 0,
             is_disposable: policy.is_disposable,
+            is_lasting: history.is_some_and(|history| history.is_lasting),
             is_guarded: is_database || (policy != CopyPolicy::default() && !is_ignored),
         }
     }
@@ -90,7 +95,9 @@ pub(super) fn judge(record: &VolumeRecord, storage: Storage, facts: Circumstance
         Storage::Directory(found) => judge_directory(record, found, facts),
         // The agent has created the cache again, or is about to.
         Storage::Absent if facts.is_disposable => Verdict::Report(record.condition),
+        Storage::Unmarked if facts.is_disposable && facts.is_lasting => Verdict::Begin,
         Storage::Unmarked if facts.is_disposable => Verdict::Mark,
+        Storage::Marked(mark) if facts.is_disposable => Verdict::Adopt(mark),
 
         Storage::Absent => missing,
         // What was once checked and can no longer be is not present.

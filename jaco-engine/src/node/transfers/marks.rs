@@ -6,7 +6,7 @@ use std::{
 };
 
 use jaco_control::admission::{list_started_writers, observe_data};
-use jaco_model::model::{VolumeRef, is_in_memory};
+use jaco_model::model::{Lineage, VolumeRef, is_in_memory};
 use jaco_runtime::container::{Capability, EngineVolume, identify_directory};
 use jaco_state::{
     command::{Command, ExamineVolumes, VolumeFinding},
@@ -208,12 +208,16 @@ impl NodeTransfers {
         };
 
         let mut finding = VolumeFinding { is_ahead: is_left_behind, ..VolumeFinding::new(record) };
+        let mut write_mark = |lineage: Lineage| -> io::Result<Option<Lineage>> {
+            let Some(file) = &file else { return Ok(None) };
+            mark.insert(Mark { lineage: lineage.clone(), history: None }).write(file)?;
+            Ok(Some(lineage))
+        };
         match judge(record, storage, Circumstances::new(state, record)) {
-            Verdict::Mark => {
-                if let Some(file) = &file {
-                    mark.insert(Mark { lineage: recorded.clone(), history: None }).write(file)?;
-                    finding.mark = Some(recorded.clone());
-                }
+            Verdict::Mark => finding.mark = write_mark(recorded.clone())?,
+            Verdict::Begin => {
+                let seed = format!("after {} {}", recorded.id, state.index());
+                finding.mark = write_mark(Lineage::new(&seed, self.api.clock.now(), None))?;
             }
             Verdict::Adopt(lineage) => finding.mark = Some(lineage),
             Verdict::Recognise(found) => {

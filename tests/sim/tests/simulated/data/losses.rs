@@ -374,3 +374,23 @@ async fn no_kind_of_service_starts_on_an_empty_volume_in_place_of_its_own() {
         shop.wait_for_reason("no longer exists on this node").await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_last_copy_of_lost_data_stays_when_its_volume_becomes_a_cache() {
+    let compose = pinned(database(&["data"]), "b");
+    let mut shop = Shop::with(&compose, &json!({"data": {"copy": "10s"}})).await;
+    shop.write("shop/data", "rows");
+    shop.client().stop(&name("shop")).await.unwrap();
+    sleep(Duration::from_mins(1)).await;
+    shop.site.cluster.host(1).engine().remove_volume("jaco_shop_data").await.unwrap();
+    shop.client().start(&name("shop")).await.unwrap();
+    shop.wait_for_reason("no longer exists").await;
+
+    let cache = json!({"data": {"disposable": true}});
+    shop.try_apply("shop", &compose, &cache, &[Hazard::ProtectionWeakened]).await.unwrap();
+    shop.settle().await;
+    shop.skip(9 * DAY).await;
+
+    assert_eq!(shop.read("shop/data"), "");
+    shop.find_copy_with("rows").await;
+}
