@@ -41,6 +41,11 @@ struct AtBackup {
 }
 
 impl AtBackup {
+    /// Returns whether the backup has a volume of this name, which its service had dropped.
+    fn lists(&self, token: &DataToken) -> bool {
+        self.state.volume(&token.storage.as_str().into()).is_some()
+    }
+
     /// Returns whether the backup has chosen another node for a volume that did not exist yet. The
     /// restored cluster creates the volume there, and lists the one with this token as a spare.
     fn places_elsewhere(&self, token: &DataToken) -> bool {
@@ -198,6 +203,7 @@ impl Tokens {
                     token.is_directory()
                         || world.has_vanished(token)
                         || at_backup.places_elsewhere(token)
+                        || (name.source == DataSource::Anonymous && at_backup.lists(token))
                 }
             };
         }

@@ -201,6 +201,11 @@ impl WriteLedger {
         self.open_volume(volume);
     }
 
+    /// Returns whether a container may find any data in a volume.
+    pub(crate) fn is_open(&self, volume: &str) -> bool {
+        self.expected.get(&to_ledger_id(volume)).is_none_or(|expected| expected.is_open)
+    }
+
     /// Expects a volume to keep the data that its running container has.
     pub(crate) fn close(&mut self, volume: &str) {
         if let Some(expected) = self.expected.get_mut(volume) {

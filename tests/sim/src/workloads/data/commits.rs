@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jaco_client::{RepoOptions, SyncOptions};
 use jaco_model::model::{
     CopyPolicy, CopyRole, DeploymentName, Hazard, RevisionOrigin, StackState, StackStatus,
-    StorageName,
+    StorageName, Volume,
 };
 use jaco_state::state::State;
 use rand::RngExt as _;
@@ -15,7 +15,12 @@ use super::{
     project::{Project, TableStorage},
     revisions::list_confirmed,
 };
-use crate::{invariants::require, ledger::names::to_application, workloads::named};
+use crate::{
+    invariants::require,
+    ledger::{files, names::to_application},
+    site::Site,
+    workloads::named,
+};
 
 /// The name of the repository, its branch, and the directory of its stacks.
 const REPO: &str = "apps";
@@ -34,7 +39,12 @@ fn list_rules(state: &State, name: &DeploymentName) -> BTreeMap<StorageName, Cop
 }
 
 /// Describes the harm that a commit has done between two states, if any.
-fn find_harm(before: &State, after: &State, project: &Project) -> Option<String> {
+fn find_harm(before: &State, site: &Site, project: &Project) -> Option<String> {
+    let after = &*site.state();
+    let is_empty = |data: &StorageName| {
+        let locate = |volume: &Volume| site.locate_volume(&after.node_name(volume.node), data);
+        after.volume(data).is_some_and(|volume| files::read(&locate(volume)).is_empty())
+    };
     let name = &named(project.name);
     // A commit that has failed already has given way to a revision from before the last one.
     let active = after.active_revision(name).filter(|own| own.origin == RevisionOrigin::Apply)?;
@@ -43,7 +53,7 @@ fn find_harm(before: &State, after: &State, project: &Project) -> Option<String>
 
     for (data, old) in list_rules(before, name).into_iter().filter(|(_, old)| !old.is_disposable) {
         let new = after.own_policy(name, &data);
-        if !written.contains(&&data) {
+        if !written.contains(&&data) && !is_empty(&data) {
             return Some(format!("{data} has lost its writer"));
         }
         if new.is_disposable || (new.interval.is_none() && old.interval.is_some()) {
@@ -128,7 +138,7 @@ impl Operator<'_> {
             matches!(stack.state, StackState::Deploying | StackState::Deployed)
         };
         if is_applied(&stack) && is_upgraded {
-            let harm = find_harm(&before, &self.world.site.state(), project);
+            let harm = find_harm(&before, &self.world.site, project);
             require(harm.is_none(), "a commit that harms data waits", || harm.unwrap_or_default())?;
         }
 

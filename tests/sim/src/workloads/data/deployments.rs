@@ -97,6 +97,9 @@ impl Operator<'_> {
             self.world.ledger.expiries.exempt(name.clone());
         }
 
+        let directory = format!("{name}/./data");
+        // A restored cluster may have gone back to the directory already.
+        let is_known = self.world.is_upgraded() && !self.world.ledger.writes.is_open(&directory);
         let is_own = select_volumes(name.as_str());
         if with_volumes {
             let until = if deletion == Deletion::Purge {
@@ -116,14 +119,13 @@ impl Operator<'_> {
                 self.world.ledger.writes.open_volume(&id);
             }
         }
-        let directory = format!("{name}/./data");
         // A volume that began on another machine has nothing to do with the directory.
         let is_moved = |volume: &VolumeDetails| {
             volume.id == *directory
                 && volume.state == VolumeState::InUse
                 && is_host_path(&volume.summary.name)
         };
-        if with_volumes && self.world.is_upgraded() && volumes.iter().any(is_moved) {
+        if with_volumes && is_known && volumes.iter().any(is_moved) {
             self.world.ledger.writes.note_deleted(&directory);
         }
         self.settle(&name).await

@@ -8,7 +8,7 @@ use super::{
     exposure::{Disaster, Promise},
     operator::{Attempt, Checked, Operator, TICK},
 };
-use crate::ledger::{files, list_writers, names::to_ledger_id};
+use crate::ledger::{files, list_writers};
 
 impl Operator<'_> {
     pub(super) async fn back_up_to_share(&mut self) -> Attempt {
@@ -122,7 +122,8 @@ impl Operator<'_> {
         // A cache starts empty instead, whatever backups it has from earlier.
         promises.retain(|promise| !self.world.site.state().is_disposable(&promise.volume));
         promises.retain(|promise| {
-            written.iter().any(|(id, _)| to_ledger_id(&promise.volume.id) == *id)
+            let own = self.world.site.locate_volume(&promise.node, &promise.volume.name);
+            written.iter().any(|(_, directory)| *directory == own)
         });
         promises
     }
@@ -135,6 +136,14 @@ impl Operator<'_> {
         let projects = self.own.projects.iter().map(|project| project.name);
         for deployment in BTreeSet::from_iter(projects.chain(owners)) {
             self.restore_lost(deployment).await?;
+        }
+        // A volume that a service only borrows from a deleted deployment is restored by its id.
+        for promise in &promises {
+            let is_orphan =
+                self.world.site.state().deployment(&promise.volume.deployment).is_none();
+            if is_orphan && !self.is_recovered(promise) {
+                self.restore(&promise.volume.id).await?;
+            }
         }
         self.pass(TICK * 4).await?;
         if self.world.fault_count != faults {
