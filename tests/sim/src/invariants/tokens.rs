@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use jaco_model::model::{Availability, DeploymentPhase, RevisionOrigin};
+use jaco_model::model::{Availability, DeploymentPhase, Node, RevisionOrigin};
 use jaco_state::state::State;
 
 use super::{Broken, Invariant};
@@ -91,6 +91,15 @@ impl ExpectedToken {
         self.is_given_up_by_restore
             || self.is_given_up_by_rollback
             || self.given_up_by.iter().any(counts)
+    }
+
+    /// Returns whether an apply in a restored cluster cannot even warn of the host with the data. It
+    /// asks only the nodes of the backup, and only for the volumes that a manifest names.
+    fn is_out_of_sight(&self, name: DataName, state: &State) -> bool {
+        let node = state.node_named(&named(&self.token.host));
+        let is_unasked =
+            |node: &Node| name.source == DataSource::Anonymous && state.is_former_member(node.id);
+        self.is_newer_than_backup && node.is_none_or(|node| is_unasked(node))
     }
 
     /// Returns whether the active revision is a restored one with other storage for a directory.
@@ -183,9 +192,7 @@ impl Tokens {
             for (name, expected) in &mut self.expected {
                 if expected.is_affected_by(*name, recorded, world) {
                     expected.given_up_by.insert(number);
-                    // An apply cannot warn of a host that the restored cluster has never had.
-                    let is_member = state.node_named(&named(&expected.token.host)).is_some();
-                    expected.is_given_up_by_restore |= expected.is_newer_than_backup && !is_member;
+                    expected.is_given_up_by_restore |= expected.is_out_of_sight(*name, &state);
                 }
             }
         }

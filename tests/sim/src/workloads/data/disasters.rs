@@ -8,7 +8,7 @@ use super::{
     exposure::{Disaster, Promise},
     operator::{Attempt, Checked, Operator, TICK},
 };
-use crate::ledger::{files, list_writers};
+use crate::ledger::{files, list_writers, names::to_application};
 
 impl Operator<'_> {
     pub(super) async fn back_up_to_share(&mut self) -> Attempt {
@@ -42,7 +42,8 @@ impl Operator<'_> {
         promises.retain(|promise| promise.node == node);
         // A database that may run only on the lost node needs another manifest first.
         for project in self.own.projects.iter().filter(|project| project.is_pinned()) {
-            promises.retain(|promise| promise.volume.deployment != project.name);
+            let own = to_application(project.name);
+            promises.retain(|promise| to_application(promise.volume.deployment.as_str()) != own);
         }
         // A restore does not replace a spare, which an operator must remove first. It brings all
         // volumes of a writer or none.

@@ -81,6 +81,13 @@ impl ReportsRun<'_> {
                 client.restart(deployment, service.as_slice()).await.map(drop)
             }
             Action::Rollback { deployment, revision } => {
+                // The revision may be from before a change of the number of replicas.
+                let state = self.world.site.state();
+                let restored = state.stored_revision(deployment, *revision);
+                let web = restored.and_then(|restored| restored.services.get("web"));
+                if let Some(web) = web.filter(|_| *deployment == *DEPLOYMENT) {
+                    self.own.project.replicas = web.schedule.replicas;
+                }
                 client.rollback(deployment, Some(*revision)).await.map(drop)
             }
             Action::Run { deployment, service } => {
