@@ -177,12 +177,15 @@ impl StorageChoice<'_> {
             None => Vec::new(),
         };
 
-        // A directory whose row was forgotten, or whose node was removed, is chosen again.
+        // A directory whose row was forgotten, or whose node was removed, is chosen again, unless
+        // services wait for its restore.
         let deployment = self.state.deployment(self.deployment);
         let runs = deployment.is_some_and(|row| row.phase == DeploymentPhase::Running);
         if !runs {
             candidates.retain(|StoreCandidate { name, .. }| {
-                !is_host_path(name) || self.has_confirmed_record(name)
+                !is_host_path(name)
+                    || self.has_confirmed_record(name)
+                    || self.state.is_awaited_volume(name)
             });
         }
 
@@ -225,12 +228,13 @@ impl StorageChoice<'_> {
         name.strip_prefix("jaco_")?.strip_prefix(self.deployment.as_str())?.strip_prefix('_')
     }
 
-    /// Returns the location of a recorded volume, or `None` if its node has left the cluster.
+    /// Returns the location of a recorded volume, or `None` if it has left the cluster with its node.
     fn locate_store(&self, name: StorageName, path: &str) -> Option<StoreLocation> {
         if let Some((node, directory)) = name.split_once(':') {
             let node = node.parse().ok()?;
-            let exists =
-                self.state.node_named(&node).is_some() || self.state.is_replaced_path(&name);
+            let exists = self.state.node_named(&node).is_some()
+                || self.state.is_replaced_path(&name)
+                || self.state.is_awaited_volume(&name);
             return exists.then(|| StoreLocation::Host(node, directory.to_owned()));
         }
 

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use jaco_client::{CloneOptions, MoveOptions, PromoteOptions};
+use jaco_client::{CloneOptions, DeploymentRestoreOptions, MoveOptions, PromoteOptions};
 use jaco_manifest::{ResolveOptions, Source};
 use jaco_model::{
     model::{CopyRole, TransferPhase},
@@ -26,18 +26,23 @@ impl Shop {
         self.site.locate_project(HOME, "shop").join("data")
     }
 
-    /// Applies a service with `./data` on its host.
-    async fn apply_at_home(&self, image: &str, volumes: &Value) -> Result<Applied, Error> {
-        fs::create_dir_all(self.locate_directory()).unwrap();
+    /// Resolves a service with `./data` on a node, or on another machine.
+    fn resolve_on(&self, node: Option<NodeName>, image: &str, volumes: &Value) -> Apply {
         let jaco = json!({"deployment": "shop", "volumes": volumes});
         let compose = json!({"services": {"db": {"image": image, "volumes": ["./data:/data"]}}});
         let sources = [("jaco.yaml", jaco), ("compose.yml", compose)]
             .map(|(name, text)| Source { name: name.to_owned(), text: text.to_string() });
 
         let mut options = ResolveOptions::default();
-        options.node = Some(host_name(HOME));
+        options.node = node;
         let project = self.site.locate_project(HOME, "shop").display().to_string();
-        let (files, _) = resolve_in(project, false, sources, &options).unwrap();
+        resolve_in(project, false, sources, &options).unwrap().0
+    }
+
+    /// Applies a service with `./data` on its host.
+    async fn apply_at_home(&self, image: &str, volumes: &Value) -> Result<Applied, Error> {
+        fs::create_dir_all(self.locate_directory()).unwrap();
+        let files = self.resolve_on(Some(host_name(HOME)), image, volumes);
         let applied = self.client().apply(files).await?;
         self.settle().await;
         Ok(applied)
@@ -243,6 +248,21 @@ async fn a_volume_that_returns_after_its_failover_becomes_a_diverged_copy() {
     let is_kept = |state: &State| state.copies().any(|copy| copy.role == CopyRole::Diverged);
     shop.wait_until("a diverged copy", is_kept).await;
     assert_eq!(shop.find_copy_with("only here").await.expires_at, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_apply_keeps_a_directory_whose_restore_is_awaited() {
+    let mut shop = Shop::with_directory("postgres:15", &json!({})).await;
+    shop.back_up(DATA).await;
+    shop.lose(&host_name(HOME)).await;
+    shop.give_up(&host_name(HOME)).await;
+
+    shop.client().apply(shop.resolve_on(None, "postgres:16", &json!({}))).await.unwrap();
+    let options = DeploymentRestoreOptions::new().with_only_lost(true);
+    let started = shop.client().start_deployment_restore(&name("shop"), &options).await;
+    shop.finish(started.map(|mut restores| restores.remove(0))).await;
+
+    assert_eq!(shop.read(DATA), "rows");
 }
 
 #[tokio::test(start_paused = true)]

@@ -369,8 +369,8 @@ async fn restored_data_that_returns_from_the_trash_counts_no_backup_that_was_rem
 #[tokio::test(start_paused = true)]
 async fn an_import_that_no_service_has_mounted_keeps_its_backups_in_the_trash() {
     let shop = Shop::start().await;
-    let started = shop.import("shop/data", archive(&[("file", "rows")]), &ImportOptions::new());
-    shop.finish(started.await).await;
+    let rows = archive(&[("file", "rows")]);
+    shop.finish(shop.import("shop/data", rows, &ImportOptions::new()).await).await;
     let backup = shop.back_up("shop/data").await;
     shop.delete(true).await;
     shop.wait_until("the trash", |state| state.volumes().next().is_none()).await;
