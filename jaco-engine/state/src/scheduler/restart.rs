@@ -25,7 +25,8 @@ pub(super) enum ReplicaProgress {
 
 /// Number of failed attempts to fetch an image that make a step fail.
 pub(crate) const MAX_PULL_FAILURES: u32 = 3;
-/// Minimum time since the last change of its state, of the leader or of its clock, before a replica times out.
+/// Minimum time since the last change of its state, of the leader or of its clock, before a replica
+/// times out.
 const MIN_RECOVERY_TIME: Duration = Duration::from_secs(10);
 
 /// Returns the progress of a replica. Fetching the image does not count towards the step's `timeout`. A job has

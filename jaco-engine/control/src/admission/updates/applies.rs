@@ -96,6 +96,7 @@ impl AdmittedManifest {
         let is_readable = |data: &StorageName| {
             let record = state.used_volume(data);
             record.is_some_and(|record| record.is_marked || record.directory.is_some())
+                || facts.has_left_data(data)
         };
         let is_protected = changed.iter().any(|(service, schedule)| {
             // No revision is left to which a rollback could return, and nobody has seen the image on this data.

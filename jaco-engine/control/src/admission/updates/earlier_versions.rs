@@ -104,7 +104,7 @@ impl AdmittedManifest {
             container.image.clone_from(image);
             schedule.image = unpin(image).to_owned();
 
-            // The new files may rely on their image to declare a volume that the earlier ones named.
+            // The new files may leave it to their image to declare a volume.
             for row in state.anonymous_volumes_of(&self.document.deployment) {
                 let is_covered = container.mounts.iter().any(|mount| mount.target == row.path);
                 if row.replica.service == *service && !is_covered {

@@ -70,6 +70,12 @@ pub(crate) struct StorageFacts {
 }
 
 impl StorageFacts {
+    /// Returns whether a node has read the mark of data that a deletion has left in place.
+    pub(crate) fn has_left_data(&self, name: &StorageName) -> bool {
+        let mut inventories = self.inventories.iter().flat_map(Inventories::values);
+        inventories.any(|inventory| inventory.left_data.contains_key(name))
+    }
+
     /// Returns whether a node has reported a volume of this name that is not empty.
     pub(crate) fn has_files(&self, name: &StorageName) -> bool {
         let mut inventories = self.inventories.iter().flat_map(Inventories::values);

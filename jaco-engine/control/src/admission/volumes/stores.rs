@@ -228,7 +228,7 @@ impl StorageChoice<'_> {
         name.strip_prefix("jaco_")?.strip_prefix(self.deployment.as_str())?.strip_prefix('_')
     }
 
-    /// Returns the location of a recorded volume, or `None` if it has left the cluster with its node.
+    /// Returns the location of a recorded volume, or `None` if it has gone with its node.
     fn locate_store(&self, name: StorageName, path: &str) -> Option<StoreLocation> {
         if let Some((node, directory)) = name.split_once(':') {
             let node = node.parse().ok()?;

@@ -78,7 +78,7 @@ impl RecordFormerBackups {
 
         for status in state.backup_statuses().filter(|status| status.coverage.is_some()) {
             if status.taken_at.is_some_and(|at| self.missing.contains(&at)) {
-                // Its time and its count stay, so services still wait for a backup that may turn up.
+                // Its time and its count stay, because the backup may still turn up.
                 let mut status = status.clone();
                 status.coverage = None;
                 changes.push(status);
@@ -106,9 +106,11 @@ impl RecordFormerBackups {
             }
         }
 
-        if let Some(own) =
-            own.filter(|own| has_lost_newest(state, &old, own) || has_turned_up(state, &old, own))
-        {
+        let is_listed = history.iter().any(|backup| Some(backup.taken_at) == old.taken_at);
+        let is_newest = |own: &&&VolumeBackup| {
+            has_turned_up(state, &old, own) || (!is_listed && has_lost_newest(state, &old, own))
+        };
+        if let Some(own) = own.filter(is_newest) {
             set_newest(state, &mut status, own, own.find_volume(name)?);
         }
 
@@ -133,8 +135,9 @@ impl RecordFormerBackups {
 /// Returns whether the backup in a restored status has been deleted since, because its repository
 /// has only an older one of the same data.
 fn has_lost_newest(state: &State, status: &VolumeBackupStatus, newest: &VolumeBackup) -> bool {
-    let Some(covered) = &status.coverage else { return false };
-    let is_same_data = covered.lineage == newest.lineages.of(&status.volume.name).id;
+    // An earlier search may have missed both, because their host had not joined yet.
+    let lineage = newest.lineages.of(&status.volume.name).id;
+    let is_same_data = status.coverage.as_ref().is_none_or(|covered| covered.lineage == lineage);
     let is_same_repository =
         (&status.node, &status.repository) == (&newest.node, &newest.repository);
     let is_missing =

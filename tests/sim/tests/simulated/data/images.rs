@@ -294,9 +294,13 @@ async fn a_rollback_with_data_sets_aside_the_volumes_that_were_added() {
 #[tokio::test(start_paused = true)]
 async fn the_copy_of_an_added_volume_is_set_aside_if_the_volume_has_vanished() {
     let mut shop = Shop::with_rows().await;
-    shop.apply_saved(&with_image(database_of(&["data", "wal"]), "acme/postgres:16")).await;
+    let volumes = json!({"wal": {"copy": "10s"}});
+    let jaco = json!({"deployment": "shop", "safety_point": true, "volumes": volumes}).to_string();
+    let compose = with_image(database_of(&["data", "wal"]), "acme/postgres:16").to_string();
+    shop.client().apply(Apply { jaco, compose, ..Apply::default() }).await.unwrap();
+    shop.settle().await;
     shop.write("shop/wal", "log");
-    shop.back_up("shop/wal").await;
+    sleep(Duration::from_secs(30)).await;
     let (host, _) = shop.locate("shop/wal");
     shop.client().stop(&name("shop")).await.unwrap();
     shop.settle().await;
