@@ -71,7 +71,7 @@ impl Ledger {
     }
 
     /// Notes what the open transfers have installed and replaced.
-    pub(crate) fn follow_transfers(&mut self, site: &Site) {
+    pub(super) fn follow_transfers(&mut self, site: &Site) {
         let state = site.state();
         for mut open in std::mem::take(&mut self.transfers) {
             // The nodes that know it may all be down.

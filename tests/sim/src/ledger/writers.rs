@@ -58,13 +58,19 @@ pub(crate) fn list_caches(state: &State) -> BTreeSet<String> {
 }
 
 impl Ledger {
-    /// Lets each running container write once to each of its volumes.
-    pub(crate) fn write(&mut self, site: &Site) -> Checked {
+    /// Notes what the cluster has done to data by itself, or has completed for an operator.
+    pub(crate) fn follow_cluster(&mut self, site: &Site) {
         let state = site.state();
         self.follow_transfers(site);
         self.accept_failovers(&state);
         self.accept_removals(&state);
         self.accept_rollbacks(&state);
+    }
+
+    /// Lets each running container write once to each of its volumes.
+    pub(crate) fn write(&mut self, site: &Site) -> Checked {
+        self.follow_cluster(site);
+        let state = site.state();
         let caches = list_caches(&state);
         caches.iter().for_each(|cache| self.writes.give_up(cache));
 

@@ -40,6 +40,8 @@ impl World {
         let state = self.newest_state();
         self.pairs.extend(Feature::list_used(&state).map(|feature| (feature, fault.kind.name())));
 
+        // The fault may take all nodes that know of a change, or let replaced data expire.
+        self.ledger.follow_cluster(&self.site);
         Box::pin(self.begin(fault)).await?;
         self.follow_hosts();
         self.tell_invariants();

@@ -101,8 +101,6 @@ impl World {
     }
 
     pub(super) async fn leap(&mut self, time: Duration) {
-        // What has just been replaced may expire with the leap.
-        self.ledger.follow_transfers(&self.site);
         self.site.skip(time);
         self.round.upheavals.insert(Upheaval::Leap);
         let state = self.site.state();
