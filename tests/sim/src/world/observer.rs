@@ -140,7 +140,7 @@ impl EngineObserver {
     fn note(&self, host: &str, act: &Act, done: bool) {
         let seen = &mut *self.lock();
         let member = seen.members.get(host).and_then(Weak::upgrade);
-        let caught_up = member.as_ref().map(|m| m.raft.status().borrow().caught_up);
+        let caught_up = member.as_deref().map(has_caught_up);
         let uptime = seen.started_at.get(host).map(Instant::elapsed).unwrap_or_default();
         let restarts_service =
             member.as_ref().is_some_and(|member| seen.restarts_service(host, member, act));
@@ -175,6 +175,14 @@ impl EngineObserver {
             deleted,
         });
     }
+}
+
+/// Returns whether a node has applied all that was committed at some time after its start. Its
+/// lease may prove that an instant before its raft status says so.
+fn has_caught_up(membership: &Membership) -> bool {
+    let commit = membership.lease.borrow().commit;
+    let is_proved = commit != 0 && membership.state.newest().index() >= commit;
+    is_proved || membership.raft.status().borrow().caught_up
 }
 
 impl ObserverState {
