@@ -267,7 +267,7 @@ fn commands() -> Vec<Command> {
         }),
         Command::RecordFormerBackups(crate::command::RecordFormerBackups {
             backups: vec![Default::default()],
-            missing: [jaco_model::model::Timestamp(7)].into(),
+            missing: [Timestamp(7)].into(),
         }),
         Command::ReportStandby(crate::command::ReportStandby {
             copy: "5f2c01d9a7e3".into(),

@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    DeploymentName, DeploymentPhase, Intent, Mode, NodeStatus, Replica, VolumeRef,
+    Availability, DeploymentName, DeploymentPhase, Intent, Mode, Node, NodeCondition, NodeStatus,
+    Replica, VolumeRef,
 };
 
 use super::{open_rollout, withdraw_replica};
@@ -16,7 +17,7 @@ use crate::{
         rejection::Rejection,
         volumes::{leftovers, trash},
     },
-    state::{OpenDataRollback, State, Transaction, Transfer},
+    state::{OpenDataRollback, Rules, State, Transaction, Transfer},
 };
 
 /// Refuses another version while the data of a deployment is of different times.
@@ -100,7 +101,14 @@ fn must_stay_in_place(state: &State, replica: &Replica) -> bool {
             || planned.schedule.mode == Mode::Job
             || planned.schedule.beside.is_some()
     });
-    is_bound || state.node(replica.node).is_some_and(|node| node.status != NodeStatus::Ready)
+    let takes_replicas = |node: &Node| {
+        // Its container runs on without the engine, so the rollback must see it go.
+        let awaits_engine = node.condition == NodeCondition::Degraded
+            && node.availability == Availability::Active
+            && state.follows(Rules::V0_1_4);
+        node.status == NodeStatus::Ready || awaits_engine
+    };
+    is_bound || state.node(replica.node).is_some_and(|node| !takes_replicas(node))
 }
 
 pub(super) fn record_result(tx: &mut Transaction<'_>, name: &DeploymentName, ended: &Transfer) {

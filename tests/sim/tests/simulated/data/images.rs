@@ -315,6 +315,36 @@ async fn the_copy_of_an_added_volume_is_set_aside_if_the_volume_has_vanished() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn restored_data_waits_for_an_undone_client_whose_engine_does_not_answer() {
+    for is_noticed in [false, true] {
+        let mut compose = pinned(database_of(&["data"]), "b");
+        let elsewhere = json!({"placement": {"constraints": ["node.hostname == c"]}});
+        compose["services"]["web"] = json!({"image": "app:1", "deploy": elsewhere});
+        let shop = Shop::with(&compose, &json!({})).await;
+        shop.write(DATA, "rows");
+        compose["services"]["web"]["image"] = json!("app:2");
+        shop.apply_saved(&compose).await;
+        shop.write(DATA, "ruins");
+
+        let engine = shop.site.cluster.host(2).engine();
+        let options = DataRollbackOptions::new();
+        if is_noticed {
+            engine.disconnect();
+            sleep(Duration::from_secs(5)).await;
+        }
+        engine.delay(Op::Stop, Duration::from_secs(1));
+        shop.client().rollback_with_data(&name("shop"), &options).await.unwrap();
+        engine.disconnect();
+        sleep(Duration::from_mins(2)).await;
+        assert!(shop.site.state().replicas().all(|replica| !replica.is_running()));
+
+        engine.reconnect();
+        shop.settle().await;
+        assert_eq!(shop.read(DATA), "rows");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_first_apply_saves_data_whose_image_is_unknown() {
     let shop = Shop::start().await;
     let request = VolumeRequest { name: "tables".to_owned(), ..VolumeRequest::default() };
