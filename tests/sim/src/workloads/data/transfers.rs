@@ -11,7 +11,10 @@ use jaco_model::model::{
     CopyRole, DeploymentName, Hazard, TransferPhase, VolumeDetails, VolumeRef, VolumeState,
     VolumeTransfer,
 };
-use jaco_state::{assignment::waiting_on, state::Transfer};
+use jaco_state::{
+    assignment::waiting_on,
+    state::{State, Transfer},
+};
 use rand::RngExt as _;
 
 use super::{
@@ -95,7 +98,7 @@ impl Operator<'_> {
         state.deployment(name).is_none() && running.any(|other| other == application)
     }
 
-    /// Waits for a transfer, and returns it if it has failed.
+    /// Waits for a transfer. Returns it if it has failed, unless a failover has overtaken it.
     pub(super) async fn wait_for_transfer(
         &mut self,
         VolumeTransfer { id, kind, .. }: &VolumeTransfer,
@@ -124,7 +127,8 @@ impl Operator<'_> {
         if let Some(failed) = &failed {
             self.note(format_args!("  failed: {}", failed.reason.as_deref().unwrap_or_default()));
         }
-        Ok(failed.map(Into::into))
+        let state = self.world.site.state();
+        Ok(failed.filter(|failed| !is_overtaken(&state, failed)).map(Into::into))
     }
 
     pub(super) async fn back_up(&mut self) -> Checked {
@@ -389,4 +393,15 @@ impl Operator<'_> {
         }
         Ok(Attempt::Made)
     }
+}
+
+/// Returns whether the volumes of a transfer have failed over from its source meanwhile.
+fn is_overtaken(state: &State, own: &Transfer) -> bool {
+    state.transfers().any(|other| {
+        other.operation.is_failover()
+            && other.has_succeeded()
+            && other.from == own.from
+            && other.overlaps(own)
+            && other.changed_at >= own.started_at
+    })
 }
