@@ -54,6 +54,7 @@ pub(super) fn begin(
     let movable = added.into_iter().filter(|record| record.can_be_set_aside());
     let added = Vec::from_iter(movable.map(|record| Arc::clone(&record.volume)));
 
+    let before = tx.view().clone();
     let outcome = RollbackDeployment { deployment: name.clone(), to: Some(revision) }.apply(tx)?;
     let row = content::find_deployment(tx.view(), name)?;
     tx.edit_updates(name, |record| record.restored_as = row.revision);
@@ -71,7 +72,7 @@ pub(super) fn begin(
     if row.phase == DeploymentPhase::Running {
         open_rollout(tx, &row, revision);
     }
-    stop_undone_version(tx, name);
+    stop_undone_version(tx, &before, name);
 
     let ids = transfers.iter().map(|transfer| transfer.id.clone()).collect();
     let open = OpenDataRollback { revision, transfers: ids, failure: None };
@@ -82,13 +83,19 @@ pub(super) fn begin(
     Ok(outcome)
 }
 
-fn stop_undone_version(tx: &mut Transaction<'_>, name: &DeploymentName) {
+fn stop_undone_version(tx: &mut Transaction<'_>, before: &State, name: &DeploymentName) {
     let state = tx.view().clone();
+    // The rollback has renewed the failed replicas in place, but their containers may be running.
+    let is_renewed = |replica: &Replica| {
+        state.follows(Rules::V0_1_4)
+            && before.replica(&replica.id).is_some_and(|old| old.container != replica.container)
+    };
     for replica in state.replicas_of(name).filter(|replica| replica.intent == Intent::Run) {
         let is_undone =
             if replica.tick.is_some() { !replica.has_ended() } else { !state.is_current(replica) };
-        if is_undone {
-            withdraw_replica(tx, replica, must_stay_in_place(&state, replica));
+        let stays = must_stay_in_place(&state, replica);
+        if is_undone || (is_renewed(replica) && !stays) {
+            withdraw_replica(tx, replica, stays);
         }
     }
 }

@@ -3,7 +3,7 @@
 mod external;
 
 use jaco_client::{CloneOptions, DataRollbackOptions, MoveOptions, UndeleteOptions, UpdateOptions};
-use jaco_model::model::{CopyRole, Digest};
+use jaco_model::model::{CopyRole, Digest, ReplicaState};
 use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest, testing::Op};
 
 use super::*;
@@ -318,7 +318,7 @@ async fn the_copy_of_an_added_volume_is_set_aside_if_the_volume_has_vanished() {
 
 #[tokio::test(start_paused = true)]
 async fn restored_data_waits_for_an_undone_client_whose_engine_does_not_answer() {
-    for is_noticed in [false, true] {
+    for (is_noticed, is_crashing) in [(false, false), (true, false), (false, true)] {
         let mut compose = pinned(database_of(&["data"]), "b");
         let elsewhere = json!({"placement": {"constraints": ["node.hostname == c"]}});
         compose["services"]["web"] = json!({"image": "app:1", "deploy": elsewhere});
@@ -329,6 +329,17 @@ async fn restored_data_waits_for_an_undone_client_whose_engine_does_not_answer()
         shop.write(DATA, "ruins");
 
         let engine = shop.site.cluster.host(2).engine();
+        if is_crashing {
+            shop.wait_until("a crash loop", |state| {
+                let mut running = engine.containers();
+                running.retain(|container| container.status == ContainerStatus::Running);
+                for web in running.iter().filter(|container| container.name.contains("web")) {
+                    engine.exit(&web.id, 1);
+                }
+                state.replicas().any(|replica| replica.observed.state == ReplicaState::Failed)
+            })
+            .await;
+        }
         let options = DataRollbackOptions::new();
         if is_noticed {
             engine.disconnect();
