@@ -4,14 +4,21 @@ use jaco_model::model::{DeploymentPhase, RunHistory};
 
 use crate::{
     scenario::{Deployment, Layout, Operation, Recipe},
+    site::VolumeSupport,
     world::{World, data::commands::phase_of},
 };
 
 impl World {
-    /// Applies a manifest that can run to each existing deployment.
+    /// Applies a manifest that can run to each existing deployment, and gives up destroyed volumes.
     pub(super) fn repair_deployments(&mut self, round: u32) {
         let Some(leader) = self.site.cluster.leader() else { return };
         let Some(state) = self.site.cluster.host(leader).state() else { return };
+        // Only among other workloads can a fault destroy the volumes of these deployments.
+        let may_lose_volumes = self.site.plan.volumes == VolumeSupport::Files;
+        if may_lose_volumes && !self.list_missing_volumes().is_empty() {
+            self.operate(Operation::ForgetMissingVolumes, leader);
+        }
+
         for deployment in Deployment::ALL {
             let named = deployment.name().parse().expect("our names are valid");
             let there = state.deployment(&named);

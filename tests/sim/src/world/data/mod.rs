@@ -13,12 +13,14 @@ use super::World;
 use crate::{sabotage::Sabotage, scenario::Deployment};
 
 impl World {
-    /// Lists the recorded volumes that have existed, and that the engines of their nodes no longer have. The API would
+    /// Lists the scenario's volumes that have existed, and that the engines of their nodes no longer have. The API would
     /// also measure directories, on another thread, which makes a run unrepeatable.
-    pub(super) fn list_missing_volumes(&self) -> Vec<(String, NodeName)> {
+    pub(crate) fn list_missing_volumes(&self) -> Vec<(String, NodeName)> {
         let state = self.newest_state();
         let mut missing = Vec::new();
-        for record in state.volume_records().filter(|r| r.confirmed && !r.volume.removing) {
+        let own =
+            state.volume_records().filter(|r| Deployment::exists(r.volume.deployment.as_str()));
+        for record in own.filter(|r| r.confirmed && !r.volume.removing) {
             let name = &record.volume.name.to_string();
             let node = state.node(record.volume.node);
             let mut hosts = self.site.cluster.hosts().iter();
