@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use jaco_model::model::{CopyId, Deployment, Intent, NodeCondition, Replica};
+use jaco_model::model::{CopyId, Deployment};
 
 use super::{
     input::{ServiceInput, active_rollout, may_roll},
@@ -169,12 +169,6 @@ pub(super) fn end_data_rollback(state: &State, deployment: &Deployment) -> Optio
         return Some(Action::EndRollout(RolloutEnd::Failed { reason }));
     }
 
-    // A client of the undone version could still migrate the restored database. It also does so
-    // while its engine does not answer.
-    let is_stopping = |replica: &Replica| {
-        replica.intent == Intent::Remove
-            && state.node(replica.node).is_some_and(|node| node.condition != NodeCondition::Down)
-    };
-    let has_stopped = !state.replicas_of(&deployment.name).any(|replica| is_stopping(replica));
+    let has_stopped = state.find_undone_replica(&deployment.name).is_none();
     has_stopped.then_some(Action::SafetyPoint(SafetyStep::Release))
 }

@@ -51,7 +51,14 @@ pub fn describe_safety_point(
 pub(super) fn describe_activity(state: &State, name: &DeploymentName) -> Option<String> {
     let record = state.updates(name);
     if let Some(open) = record.rollback.as_ref().filter(|open| !open.has_failed()) {
-        return Some(format!("restoring the safety point of revision {}", open.revision));
+        let undone = state.find_undone_replica(name).filter(|_| open.transfers.is_empty());
+        return Some(match undone {
+            Some(replica) => {
+                let node = state.node_name(replica.node);
+                format!("the rollback waits for {} to stop on {node}", replica.id)
+            }
+            None => format!("restoring the safety point of revision {}", open.revision),
+        });
     }
 
     let pending = record.pending.as_ref()?;

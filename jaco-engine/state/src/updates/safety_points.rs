@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use jaco_model::model::{
-    CopyConsistency, CopyId, CopyRole, DeploymentName, Digest, Intent, NodeName, Replica,
-    RevisionOrigin, ServiceDefinition, ServiceName, StorageName, Timestamp, TransferPhase,
+    CopyConsistency, CopyId, CopyRole, DeploymentName, Digest, Intent, NodeCondition, NodeName,
+    Replica, RevisionOrigin, ServiceDefinition, ServiceName, StorageName, Timestamp, TransferPhase,
     VolumeKind, VolumeRef,
 };
 
@@ -171,6 +171,32 @@ impl State {
         let is_new = replica.revision > record.pending.as_ref()?.point.revision
             && self.needs_safety_point(name, &replica.id.service, replica.container);
         is_new.then_some("the safety point")
+    }
+
+    /// Returns whether a rollback with data needs the word of a replica's node that its former
+    /// container is gone. Until a generation has its own container, that of the undone version may run.
+    pub(crate) fn must_end_former(&self, replica: &Replica) -> bool {
+        self.updates(&replica.id.deployment).rollback.is_some()
+            && self.follows(Rules::V0_1_4)
+            && replica.tick.is_none()
+            && replica.observed.container.is_none()
+    }
+
+    /// Returns a replica whose container may still run the version that a rollback with data undoes.
+    /// It could migrate the restored database, also while its engine does not answer.
+    pub(crate) fn find_undone_replica<'a>(
+        &'a self,
+        name: &'a DeploymentName,
+    ) -> Option<&'a Replica> {
+        let may_run = |replica: &Replica| match replica.intent {
+            Intent::Remove => true,
+            Intent::Run => self.must_end_former(replica) && !replica.observed.former_is_gone,
+        };
+        let can_answer = |replica: &Replica| {
+            self.node(replica.node).is_some_and(|node| node.condition != NodeCondition::Down)
+        };
+        let mut replicas = self.replicas_of(name).map(|replica| &**replica);
+        replicas.find(|replica| may_run(replica) && can_answer(replica))
     }
 
     /// Returns the pending safety point for which a transfer makes a copy.

@@ -43,6 +43,11 @@ pub(crate) fn read_volume_facts(replica: &AssignedReplica) -> Option<AssignedVol
     Some(AssignedVolumes::read(spec))
 }
 
+/// Returns whether the leader waits for the previous container of a replica to go.
+pub(crate) fn ends_former(replica: &AssignedReplica) -> bool {
+    read_volume_facts(replica).is_some_and(|facts| facts.ends_former)
+}
+
 /// Returns the reason to wait for a recorded volume that does not exist.
 pub(crate) fn describe_missing(name: &str, location: &str) -> Reason {
     let message = format!(

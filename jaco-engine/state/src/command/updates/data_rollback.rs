@@ -6,8 +6,7 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    Availability, DeploymentName, DeploymentPhase, Intent, Mode, Node, NodeCondition, NodeStatus,
-    Replica, VolumeRef,
+    DeploymentName, DeploymentPhase, Intent, Mode, NodeStatus, Replica, VolumeRef,
 };
 
 use super::{open_rollout, withdraw_replica};
@@ -17,7 +16,7 @@ use crate::{
         rejection::Rejection,
         volumes::{leftovers, trash},
     },
-    state::{OpenDataRollback, Rules, State, Transaction, Transfer},
+    state::{OpenDataRollback, State, Transaction, Transfer},
 };
 
 /// Refuses another version while the data of a deployment is of different times.
@@ -54,7 +53,6 @@ pub(super) fn begin(
     let movable = added.into_iter().filter(|record| record.can_be_set_aside());
     let added = Vec::from_iter(movable.map(|record| Arc::clone(&record.volume)));
 
-    let before = tx.view().clone();
     let outcome = RollbackDeployment { deployment: name.clone(), to: Some(revision) }.apply(tx)?;
     let row = content::find_deployment(tx.view(), name)?;
     tx.edit_updates(name, |record| record.restored_as = row.revision);
@@ -72,7 +70,7 @@ pub(super) fn begin(
     if row.phase == DeploymentPhase::Running {
         open_rollout(tx, &row, revision);
     }
-    stop_undone_version(tx, &before, name);
+    stop_undone_version(tx, name);
 
     let ids = transfers.iter().map(|transfer| transfer.id.clone()).collect();
     let open = OpenDataRollback { revision, transfers: ids, failure: None };
@@ -83,19 +81,13 @@ pub(super) fn begin(
     Ok(outcome)
 }
 
-fn stop_undone_version(tx: &mut Transaction<'_>, before: &State, name: &DeploymentName) {
+fn stop_undone_version(tx: &mut Transaction<'_>, name: &DeploymentName) {
     let state = tx.view().clone();
-    // The rollback has renewed the failed replicas in place, but their containers may be running.
-    let is_renewed = |replica: &Replica| {
-        state.follows(Rules::V0_1_4)
-            && before.replica(&replica.id).is_some_and(|old| old.container != replica.container)
-    };
     for replica in state.replicas_of(name).filter(|replica| replica.intent == Intent::Run) {
         let is_undone =
             if replica.tick.is_some() { !replica.has_ended() } else { !state.is_current(replica) };
-        let stays = must_stay_in_place(&state, replica);
-        if is_undone || (is_renewed(replica) && !stays) {
-            withdraw_replica(tx, replica, stays);
+        if is_undone {
+            withdraw_replica(tx, replica, must_stay_in_place(&state, replica));
         }
     }
 }
@@ -108,14 +100,7 @@ fn must_stay_in_place(state: &State, replica: &Replica) -> bool {
             || planned.schedule.mode == Mode::Job
             || planned.schedule.beside.is_some()
     });
-    let takes_replicas = |node: &Node| {
-        // Its container runs on without the engine, so the rollback must see it go.
-        let awaits_engine = node.condition == NodeCondition::Degraded
-            && node.availability == Availability::Active
-            && state.follows(Rules::V0_1_4);
-        node.status == NodeStatus::Ready || awaits_engine
-    };
-    is_bound || state.node(replica.node).is_some_and(|node| !takes_replicas(node))
+    is_bound || state.node(replica.node).is_some_and(|node| node.status != NodeStatus::Ready)
 }
 
 pub(super) fn record_result(tx: &mut Transaction<'_>, name: &DeploymentName, ended: &Transfer) {

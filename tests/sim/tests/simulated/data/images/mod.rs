@@ -1,9 +1,10 @@
 //! Tests what data remembers of its images, through deletions, rollbacks and restored clusters.
 
 mod external;
+mod undone;
 
 use jaco_client::{CloneOptions, DataRollbackOptions, MoveOptions, UndeleteOptions, UpdateOptions};
-use jaco_model::model::{CopyRole, Digest, ReplicaState};
+use jaco_model::model::{CopyRole, Digest};
 use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest, testing::Op};
 
 use super::*;
@@ -314,47 +315,6 @@ async fn the_copy_of_an_added_volume_is_set_aside_if_the_volume_has_vanished() {
     let copy = shop.site.state().find_newest_copy("jaco_shop_wal").cloned().unwrap();
     let file = shop.site.locate_copy(&copy.node, &copy.id).join("jaco_shop_wal/file");
     assert_eq!(fs::read_to_string(file).unwrap(), "log");
-}
-
-#[tokio::test(start_paused = true)]
-async fn restored_data_waits_for_an_undone_client_whose_engine_does_not_answer() {
-    for (is_noticed, is_crashing) in [(false, false), (true, false), (false, true)] {
-        let mut compose = pinned(database_of(&["data"]), "b");
-        let elsewhere = json!({"placement": {"constraints": ["node.hostname == c"]}});
-        compose["services"]["web"] = json!({"image": "app:1", "deploy": elsewhere});
-        let shop = Shop::with(&compose, &json!({})).await;
-        shop.write(DATA, "rows");
-        compose["services"]["web"]["image"] = json!("app:2");
-        shop.apply_saved(&compose).await;
-        shop.write(DATA, "ruins");
-
-        let engine = shop.site.cluster.host(2).engine();
-        if is_crashing {
-            shop.wait_until("a crash loop", |state| {
-                let mut running = engine.containers();
-                running.retain(|container| container.status == ContainerStatus::Running);
-                for web in running.iter().filter(|container| container.name.contains("web")) {
-                    engine.exit(&web.id, 1);
-                }
-                state.replicas().any(|replica| replica.observed.state == ReplicaState::Failed)
-            })
-            .await;
-        }
-        let options = DataRollbackOptions::new();
-        if is_noticed {
-            engine.disconnect();
-            sleep(Duration::from_secs(5)).await;
-        }
-        engine.delay(Op::Stop, Duration::from_secs(1));
-        shop.client().rollback_with_data(&name("shop"), &options).await.unwrap();
-        engine.disconnect();
-        sleep(Duration::from_mins(2)).await;
-        assert!(shop.site.state().replicas().all(|replica| !replica.is_running()));
-
-        engine.reconnect();
-        shop.settle().await;
-        assert_eq!(shop.read(DATA), "rows");
-    }
 }
 
 #[tokio::test(start_paused = true)]
