@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use jaco_model::model::{DeploymentName, ServiceName, VolumeRef};
 
 use super::VolumeRecord;
-use crate::state::State;
+use crate::state::{Rules, State};
 
 /// The volumes of one deployment and one node that writers connect.
 #[derive(Debug, Default)]
@@ -70,6 +70,17 @@ impl State {
             let schedule = &service.schedule;
             !schedule.volumes.contains(name) || schedule.written_data().contains(&name)
         });
-        writers.map(|(deployment, service, _)| (deployment, service)).collect()
+        let planned = writers.map(|(deployment, service, _)| (deployment, service));
+
+        // A rollout may be stuck for long, and the old container writes to other volumes meanwhile.
+        let outdated = self.replicas_on(record.volume.node).filter(|replica| {
+            replica.tick.is_none()
+                && !self.is_current(replica)
+                && self.data_written_by(replica).any(|written| written == name)
+                && self.follows(Rules::V0_1_4)
+        });
+        planned
+            .chain(outdated.map(|replica| (&replica.id.deployment, &replica.id.service)))
+            .collect()
     }
 }

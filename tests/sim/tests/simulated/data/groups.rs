@@ -2,6 +2,7 @@
 
 use jaco_client::{CloneOptions, ExportOptions, MoveOptions, PromoteOptions};
 use jaco_model::model::VolumeRef;
+use jaco_runtime::testing::Op;
 use jaco_state::state::Transfer;
 
 use super::*;
@@ -162,4 +163,22 @@ async fn a_volume_that_is_bound_to_a_directory_is_backed_up_and_the_directory_st
         assert_eq!(shop.read("shop/wal"), "old");
         assert_eq!(fs::read_to_string(&file).unwrap(), "new");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn volumes_stay_together_while_an_outdated_container_writes_to_them() {
+    let shop = Shop::with(&database(&["data", "wal"]), &json!({})).await;
+    shop.write("shop/data", "rows");
+    shop.write("shop/wal", "log");
+    shop.back_up("shop/data").await;
+
+    for host in shop.site.cluster.hosts() {
+        host.engine().delay(Op::Pull, Duration::from_hours(1));
+    }
+    let next = images::with_image(database(&["data"]), "postgres:15.1");
+    shop.try_apply("shop", &next, &json!({}), &[Hazard::VolumeDetached]).await.unwrap();
+    sleep(Duration::from_secs(10)).await;
+
+    let plan = shop.volume("shop/data").plan_restore(&RestoreOptions::new()).await.unwrap();
+    assert_eq!(VolumeRef::join(&plan.volumes), "shop/data, shop/wal");
 }
