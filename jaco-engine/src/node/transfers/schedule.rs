@@ -20,7 +20,7 @@ use jaco_state::{
 use jaco_volumes::CopyError;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{NodeTransfers, sweep_log::SweepLog};
+use super::{NodeTransfers, sweep::InheritedInstants, sweep_log::SweepLog};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The time between two looks at a directory that is missing.
@@ -151,6 +151,7 @@ impl NodeTransfers {
     /// Runs until the state machine stops, or this node is no longer a member.
     pub(super) async fn keep_copies(self: Arc<Self>) {
         let mut states = self.membership.state.subscribe();
+        let inherited = InheritedInstants::from_state(&states.newest(), &self.api.node);
         let mut swept = None;
         let mut sweep_log = SweepLog::default();
         let mut trash = TrashUpkeep::default();
@@ -183,8 +184,8 @@ impl NodeTransfers {
 
             let is_trashed = self.keep_trash(&state, &mut trash).await;
             let trigger = SweepTrigger::from_state(&state, own);
-            let is_swept =
-                swept.as_ref() == Some(&trigger) || self.try_sweep(now, &mut sweep_log).await;
+            let is_swept = swept.as_ref() == Some(&trigger)
+                || self.try_sweep(now, &inherited, &mut sweep_log).await;
             if is_swept {
                 swept = Some(trigger);
             }
@@ -287,8 +288,13 @@ impl NodeTransfers {
     }
 
     /// Sweeps the store, and returns whether nothing is left to delete.
-    async fn try_sweep(&self, now: Timestamp, log: &mut SweepLog) -> bool {
-        let failures = match self.sweep(now).await {
+    async fn try_sweep(
+        &self,
+        now: Timestamp,
+        inherited: &InheritedInstants,
+        log: &mut SweepLog,
+    ) -> bool {
+        let failures = match self.sweep(now, inherited).await {
             Ok(failures) => failures,
             Err(error) => {
                 if log.is_due(None, SWEEP_PATIENCE) {

@@ -33,6 +33,22 @@ const UNKNOWN_OWNER: &str = "unknown";
 /// The directories that a sweep could not handle, with the reasons.
 pub(super) type SweepFailures = BTreeMap<PathBuf, CopyError>;
 
+/// The instants that the copies of a node had when its process started. A description lags behind
+/// any later update, and then proves nothing about the files.
+#[derive(Debug, Clone, Default)]
+pub(super) struct InheritedInstants(BTreeMap<CopyId, Timestamp>);
+
+impl InheritedInstants {
+    pub(super) fn from_state(state: &State, node: &NodeName) -> Self {
+        let own = state.copies().filter(|copy| copy.node == *node);
+        Self(own.filter_map(|copy| Some((copy.id.clone(), copy.taken_at?))).collect())
+    }
+
+    fn includes(&self, copy: &VolumeCopy) -> bool {
+        copy.taken_at.is_some_and(|at| self.0.get(&copy.id) == Some(&at))
+    }
+}
+
 /// The reason why a directory may be deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Permit {
@@ -81,6 +97,7 @@ fn judge<'a>(state: &'a State, node: &NodeName, name: &str) -> Verdict<'a> {
 struct Sweep<'a> {
     state: &'a State,
     now: Timestamp,
+    inherited: &'a InheritedInstants,
     report: ReportStore,
 }
 
@@ -99,17 +116,23 @@ impl Sweep<'_> {
     fn visit(&mut self, directory: &Path) -> Result<(), CopyError> {
         let name = directory.file_name().unwrap_or_default().to_string_lossy().into_owned();
         match judge(self.state, &self.report.node, &name) {
-            Verdict::Describe(copy) => match read_description(directory) {
-                Some(found) if self.state.has_missed_update(&found) => {
-                    self.report.found.push(found)
-                }
-                _ => write_description(directory, copy)?,
+            Verdict::Describe(copy) => match self.find_other_instant(directory, copy) {
+                Some(found) => self.report.found.push(found),
+                None => write_description(directory, copy)?,
             },
             Verdict::Keep => {}
             Verdict::Delete(permit) => delete(directory, permit)?,
             Verdict::Unknown => self.report_unknown(directory, name.into())?,
         }
         Ok(())
+    }
+
+    /// Returns the description of a copy, if its row has the wrong instant.
+    fn find_other_instant(&self, directory: &Path, row: &VolumeCopy) -> Option<VolumeCopy> {
+        let mut found = read_description(directory)?;
+        found.attempted_at = row.attempted_at;
+        let is_behind = self.inherited.includes(row) && self.state.has_lost_update(&found);
+        (is_behind || self.state.has_missed_update(&found)).then_some(found)
     }
 
     fn report_unknown(&mut self, directory: &Path, mut id: CopyId) -> Result<(), CopyError> {
@@ -222,7 +245,11 @@ fn list_directories(store: &Path) -> io::Result<Vec<PathBuf>> {
 impl NodeTransfers {
     /// Deletes the directories that have a tombstone, and reports those that the state does not
     /// know.
-    pub(super) async fn sweep(&self, now: Timestamp) -> Result<SweepFailures, TransferError> {
+    pub(super) async fn sweep(
+        &self,
+        now: Timestamp,
+        inherited: &InheritedInstants,
+    ) -> Result<SweepFailures, TransferError> {
         let node = self.api.node.clone();
         // A later tombstone may be for a directory that is newer than the list.
         let tombstones: Vec<_> =
@@ -233,10 +260,11 @@ impl NodeTransfers {
         if let Some(store) = self.find_store().await? {
             self.remove_abandoned_loaders().await?;
             let states = self.membership.state.clone();
+            let inherited = inherited.clone();
             let sweep = move |(): &mut ()| {
                 // Listing comes first, because a directory is created only after its row.
                 let directories = list_directories(&store)?;
-                let sweep = Sweep { state: &states.newest(), now, report };
+                let sweep = Sweep { state: &states.newest(), now, inherited: &inherited, report };
                 let (mut report, failures) = sweep.run(&directories);
 
                 report

@@ -53,7 +53,13 @@ impl Store {
     /// Returns the copies that a sweep reports.
     fn sweep(&self) -> Vec<VolumeCopy> {
         let now = self.world.now();
-        let sweep = Sweep { state: self.world.state(), now, report: ReportStore::new(name("a")) };
+        let inherited = &InheritedInstants::default();
+        let sweep = Sweep {
+            state: self.world.state(),
+            now,
+            inherited,
+            report: ReportStore::new(name("a")),
+        };
         let (report, failures) = sweep.run(&list_directories(self.directory.path()).unwrap());
         assert!(failures.is_empty(), "{failures:?}");
         report.found

@@ -4,7 +4,8 @@ use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
         AuditType, CopyId, CopyRole, DeploymentName, Digest, DirectoryIdentity, Intent, Lineage,
-        NodeId, NodeName, Replica, StorageName, VolumeBackupStatus, VolumeCopy, VolumeRef,
+        NodeId, NodeName, Replica, StorageName, Timestamp, VolumeBackupStatus, VolumeCopy,
+        VolumeRef, WriterStatus,
     },
     pb,
 };
@@ -107,7 +108,7 @@ pub struct ReportStore {
     pub node: NodeName,
     /// The directories with a tombstone that are gone.
     pub deleted: Vec<CopyId>,
-    /// The copies that the state lacks, or whose last update it has missed.
+    /// The copies that the state lacks, or whose files are of another instant than their row says.
     pub found: Vec<VolumeCopy>,
     /// The ids of the copies whose files are gone.
     pub vanished: Vec<CopyId>,
@@ -264,6 +265,10 @@ impl ReportStore {
                 tx.edit_copy(&copy.id, |row| row.taken_at = copy.taken_at);
                 continue;
             }
+            if state.has_lost_update(copy) {
+                tx.edit_copy(&copy.id, |row| date_back(row, copy.taken_at));
+                continue;
+            }
 
             let is_known = state.copy(&copy.id).is_some()
                 || state.tombstones_on(&self.node).any(|row| row.directory == copy.id);
@@ -337,6 +342,14 @@ impl ReportStore {
         successor.attempted_at = tx.at();
         successor.reason = Some(format!("its files on {} are gone", copy.node));
         tx.put_copy(successor);
+    }
+}
+
+/// Gives a standing copy the instant that its files really have.
+fn date_back(copy: &mut VolumeCopy, taken_at: Option<Timestamp>) {
+    copy.taken_at = taken_at;
+    if let WriterStatus::Stopped { is_copied, .. } = &mut copy.standby.writers {
+        *is_copied = false;
     }
 }
 

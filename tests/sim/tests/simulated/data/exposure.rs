@@ -312,3 +312,32 @@ async fn a_copy_on_the_node_of_its_volume_is_a_problem_and_leaves_as_soon_as_it_
     let mut failing = problems.iter().filter(|problem| problem.recovered_at.is_none());
     assert!(!failing.any(|problem| problem.title.contains("has both")), "{problems:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_whose_disk_returns_with_older_files_gets_their_instant() {
+    let mut shop = Shop::with(&database(&["data"]), &json!({"data": {"copy": "10s"}})).await;
+    shop.write("shop/data", "old");
+    sleep(Duration::from_secs(35)).await;
+    let old = shop.find_copy_with("old").await;
+    let data = shop.site.locate_copy(&old.node, &old.id);
+    let files = [data.with_file_name("copy.json"), data.join("jaco_shop_data/file")];
+    let contents = files.each_ref().map(|file| fs::read(file).unwrap());
+
+    shop.write("shop/data", "new");
+    let written_at = shop.site.now();
+    sleep(Duration::from_secs(30)).await;
+    assert!(shop.find_copy_with("new").await.taken_at > Some(written_at));
+
+    // Without its source, no update repairs the copy.
+    shop.lose(&shop.node_of("shop/data")).await;
+    let at = shop.site.find_host(&old.node);
+    shop.site.switch_off(at).await;
+    for (file, content) in files.iter().zip(contents) {
+        fs::write(file, content).unwrap();
+    }
+    shop.site.switch_on(at).await;
+    sleep(Duration::from_secs(30)).await;
+
+    let found = shop.find_copy_with("old").await;
+    assert!(found.taken_at.is_some_and(|at| at <= written_at), "{found:?}");
+}

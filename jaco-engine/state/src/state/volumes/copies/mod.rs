@@ -50,6 +50,18 @@ impl State {
         has_same_data && is_later && is_former && self.follows(Rules::V0_1_3)
     }
 
+    /// Returns whether a node has found an earlier instant in a standing copy than its row has. Its
+    /// updates may have gone to another disk, while the usual one was not mounted.
+    pub fn has_lost_update(&self, found: &VolumeCopy) -> bool {
+        let Some(row) = self.copy(&found.id) else { return false };
+        let has_same_data = row.node == found.node && row.lineages == found.lineages;
+        let is_earlier = found.taken_at.is_some() && found.taken_at < row.taken_at;
+        // Otherwise, an update may have ended since the node has looked.
+        let is_unchanged = row.attempted_at == found.attempted_at;
+        let is_standing = row.role == CopyRole::Standing;
+        is_standing && has_same_data && is_earlier && is_unchanged && self.follows(Rules::V0_1_4)
+    }
+
     /// Returns the transfer that is reading a copy, which cannot be updated meanwhile.
     pub fn find_copy_reader(&self, copy: &VolumeCopy) -> Option<&Transfer> {
         self.transfers().find(|transfer| match transfer.phase {
