@@ -58,7 +58,7 @@ pub(crate) struct Ledger {
     may_fail_over: BTreeSet<&'static str>,
     /// The ids of the failovers after which services may find older data.
     accepted_failovers: BTreeSet<String>,
-    /// The node on which each volume was last written to.
+    /// The node on which each volume was last written to or installed.
     homes: BTreeMap<String, NodeId>,
     next_write_at: Duration,
 }

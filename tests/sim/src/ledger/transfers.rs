@@ -86,7 +86,9 @@ impl Ledger {
                 let is_replaced = |volume: &str| open.installs.contains_key(volume);
                 self.writes.release(&survivors, is_replaced, in_a_week(site));
 
+                let home = state.node_named(&transfer.to).map(|node| node.id);
                 for (volume, last) in std::mem::take(&mut open.installs) {
+                    self.homes.extend(home.map(|node| (volume.clone(), node)));
                     match last {
                         Some(last) => self.writes.expect(&volume, Some(last)),
                         None => self.writes.open_volume(&volume),

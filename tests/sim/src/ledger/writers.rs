@@ -84,7 +84,9 @@ impl Ledger {
             let host = site.cluster.host(writer.host);
             let node = state.node_named(host.name());
             for (position, (volume, directory)) in writer.volumes.into_iter().enumerate() {
-                let is_alone = !writer.is_database || database_files.insert(directory.clone());
+                // Only the simulated hosts share their absolute paths.
+                let files = (writer.host, directory.clone());
+                let is_alone = !writer.is_database || database_files.insert(files);
                 require(is_alone, "a database has one writer", || {
                     format!("two write to {volume}")
                 })?;
