@@ -7,7 +7,6 @@ use jaco_model::{
 };
 use jaco_state::{command::SafetyRequest, seal::Keyring, state::State};
 
-use super::earlier_versions::recall_images;
 use crate::admission::{
     AdmittedManifest, StorageFacts, TagMeaning, TagMeanings, deploy::open_container,
 };
@@ -40,7 +39,7 @@ impl AdmittedManifest {
                     .is_ok_and(|spec| is_behind(&spec.image))
             });
             let remembered =
-                recall_images(state, name).into_iter().find(|(_, last)| is_behind(last));
+                self.recall_images(state).into_iter().find(|(_, last)| is_behind(last));
             let Some(service) = running
                 .map(|(service, _)| service)
                 .or(remembered.as_ref().map(|(service, _)| service))
@@ -76,7 +75,7 @@ impl AdmittedManifest {
             return Ok(());
         }
 
-        let remembered = recall_images(state, name);
+        let remembered = self.recall_images(state);
         let mut changed = Vec::new();
         for (service, (schedule, spec)) in &self.document.services {
             // An image that cannot be compared counts as changed.

@@ -15,15 +15,26 @@ use crate::admission::{
     AdmittedManifest, StorageFacts, apply::seal_containers, unpin, volumes::comparison::find_policy,
 };
 
-/// Returns the images to which the data of a deployment belongs.
-pub(super) fn recall_images(state: &State, name: &DeploymentName) -> ServiceImages {
-    let mut histories =
-        Vec::from_iter(state.list_histories_of(name).filter(|history| history.is_lasting));
-    histories.sort_by_key(|history| history.position);
-    histories.into_iter().flat_map(|history| history.list_matching_images()).collect()
-}
-
 impl AdmittedManifest {
+    /// Returns the images to which the data of its deployment belongs. The volumes that it writes to
+    /// have the last word, because an unused one may have met other images.
+    pub(super) fn recall_images(&self, state: &State) -> ServiceImages {
+        let name = &self.document.deployment;
+        let written = self.list_written_data(state);
+        let mut histories =
+            Vec::from_iter(state.list_histories_of(name).filter(|history| history.is_lasting));
+        histories.sort_by_key(|history| (written.contains(&history.volume.name), history.position));
+        histories.into_iter().flat_map(|history| history.list_matching_images()).collect()
+    }
+
+    fn list_written_data<'a>(&'a self, state: &'a State) -> BTreeSet<&'a StorageName> {
+        let name = &self.document.deployment;
+        let services = self.document.services.iter();
+        services
+            .flat_map(|(service, (schedule, _))| state.list_written_data(name, service, schedule))
+            .collect()
+    }
+
     /// Returns the rows that a new deployment takes over from others, as they would be afterwards.
     pub(crate) fn list_inherited(&self, state: &State) -> Vec<VolumeRecord> {
         let name = &self.document.deployment;
@@ -45,15 +56,12 @@ impl AdmittedManifest {
 
     /// Returns whether its services write to data that exists before its deployment does.
     pub(super) fn has_kept_data(&self, state: &State, facts: &StorageFacts) -> bool {
-        let name = &self.document.deployment;
         let has_data = |data: &StorageName| {
             let record = state.used_volume(data);
             !find_policy(&self.document, data).is_disposable
                 && record.map_or_else(|| facts.has_files(data), VolumeRecord::has_data)
         };
-        let services = self.document.services.iter();
-        let mut written = services
-            .flat_map(|(service, (schedule, _))| state.list_written_data(name, service, schedule));
+        let mut written = self.list_written_data(state).into_iter();
         state.follows(Rules::V0_1_4) && !self.is_preview() && written.any(has_data)
     }
 
@@ -85,7 +93,7 @@ impl AdmittedManifest {
         let mut versions = Vec::from_iter(points.into_values().map(rebuild));
 
         // An apply that repeats the last revision would change nothing, and save nothing.
-        let mut last = self.rewind(state, keyring, &recall_images(state, name));
+        let mut last = self.rewind(state, keyring, &self.recall_images(state));
         if last.services == self.command.services {
             last = self.without_services();
         }

@@ -123,6 +123,22 @@ async fn kept_data_gets_a_safety_point_before_it_meets_another_image() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn kept_data_gets_a_safety_point_although_an_unused_volume_knows_the_image() {
+    let shop = Shop::with_rows().await;
+    let newer = |key| with_image(database(&[key]), "acme/postgres:16");
+    shop.confirm(&newer("other"), &json!({}), Hazard::VolumeDetached).await;
+    shop.delete(false).await;
+
+    let allowed = [Hazard::VolumeDetached];
+    shop.try_apply("shop", &newer("data"), &json!({}), &allowed).await.unwrap();
+    shop.settle().await;
+    shop.write(DATA, "ruins");
+
+    shop.roll_back_with_data().await;
+    assert_eq!(shop.read(DATA), "rows");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_safety_point_outlives_its_deployment() {
     let shop = Shop::with_rows().await;
     shop.ruin().await;
