@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_model::model::{
-    CopyId, CopyRole, DeploymentName, Mount, ServiceDefinition, StorageName, Timestamp, Volume,
+    CopyId, CopyRole, Mount, ServiceDefinition, StorageName, Timestamp, Volume,
 };
 use jaco_state::{
     command::{ApplyDeployment, EarlierVersion},
@@ -20,10 +20,14 @@ impl AdmittedManifest {
     /// have the last word, because an unused one may have met other images.
     pub(super) fn recall_images(&self, state: &State) -> ServiceImages {
         let name = &self.document.deployment;
-        let written = self.list_written_data(state);
+        // Replaced data may still name the volume in its history, so only the row counts.
+        let records =
+            self.list_written_data(state).into_iter().filter_map(|data| state.used_volume(data));
+        let written = BTreeSet::from_iter(records.map(|record| record.data_lineage().id));
+
         let mut histories =
             Vec::from_iter(state.list_histories_of(name).filter(|history| history.is_lasting));
-        histories.sort_by_key(|history| (written.contains(&history.volume.name), history.position));
+        histories.sort_by_key(|history| (written.contains(&history.lineage), history.position));
         histories.into_iter().flat_map(|history| history.list_matching_images()).collect()
     }
 
