@@ -15,7 +15,7 @@ use super::{
     masking::{mask, mask_reason},
     memory::{End, WorkerMemory, health_of},
     sidecar::MainContainer,
-    volumes::wait::ends_former,
+    volumes::wait::ends_previous,
 };
 use crate::{
     container::{Container, ContainerStatus, ImageRef},
@@ -58,8 +58,8 @@ pub(crate) fn observation(
     let reason = reason.map(|reason| mask_reason(replica, reason));
     let image = replica.spec.as_deref().and_then(|spec| find_awaited_image(spec, memory));
     let pull_failures = if started.is_some() { 0 } else { image.map_or(0, |i| i.failures) };
-    let former_is_gone = started.is_none() && others.is_empty() && ends_former(replica);
-    Some(Observation { state, reason, pull_failures, former_is_gone, ..blank })
+    let previous_is_gone = started.is_none() && others.is_empty() && ends_previous(replica);
+    Some(Observation { state, reason, pull_failures, previous_is_gone, ..blank })
 }
 
 /// Returns the addresses of a running container by network.

@@ -157,10 +157,10 @@ pub struct Observation {
     /// Its address in each network, while it runs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub addresses: BTreeMap<NetworkName, IpAddr>,
-    /// True if no container of a former generation is left. A node says so only on request.
+    /// True if no container of a previous generation is left. A node reports that only on request.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub former_is_gone: bool,
+    pub previous_is_gone: bool,
 }
 
 /// The part of a [`Report`] about one replica.

@@ -173,9 +173,9 @@ impl State {
         is_new.then_some("the safety point")
     }
 
-    /// Returns whether a rollback with data needs the word of a replica's node that its former
-    /// container is gone. Until a generation has its own container, that of the undone version may run.
-    pub(crate) fn must_end_former(&self, replica: &Replica) -> bool {
+    /// Returns whether a rollback with data needs a node to confirm that a replica's previous
+    /// container is gone. Until a generation has its own container, the undone version may still run.
+    pub(crate) fn must_end_previous(&self, replica: &Replica) -> bool {
         self.updates(&replica.id.deployment).rollback.is_some()
             && self.follows(Rules::V0_1_4)
             && replica.tick.is_none()
@@ -190,7 +190,7 @@ impl State {
     ) -> Option<&'a Replica> {
         let may_run = |replica: &Replica| match replica.intent {
             Intent::Remove => true,
-            Intent::Run => self.must_end_former(replica) && !replica.observed.former_is_gone,
+            Intent::Run => self.must_end_previous(replica) && !replica.observed.previous_is_gone,
         };
         let can_answer = |replica: &Replica| {
             self.node(replica.node).is_some_and(|node| node.condition != NodeCondition::Down)

@@ -11,7 +11,7 @@ use super::{
     images::{ImageStep, NodeImage},
     memory::WorkerMemory,
     sidecar::MainContainer,
-    volumes::wait::{ends_former, read_volume_facts},
+    volumes::wait::{ends_previous, read_volume_facts},
 };
 use crate::{
     container::{Container, ContainerStatus, ImageRef, label},
@@ -265,8 +265,8 @@ fn step_without_container(
         return left
             .map_or(WorkerStep::Wait(None), |c| end_container(Some(replica), c, memory, at));
     }
-    if let Some(former) = others.first().filter(|_| ends_former(replica)) {
-        return end_container(Some(replica), former, memory, at);
+    if let Some(previous) = others.first().filter(|_| ends_previous(replica)) {
+        return end_container(Some(replica), previous, memory, at);
     }
     let releases_data = || {
         !others.is_empty() && read_volume_facts(replica).is_some_and(|facts| facts.releases_data)

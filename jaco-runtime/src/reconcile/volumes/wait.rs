@@ -44,8 +44,8 @@ pub(crate) fn read_volume_facts(replica: &AssignedReplica) -> Option<AssignedVol
 }
 
 /// Returns whether the leader waits for the previous container of a replica to go.
-pub(crate) fn ends_former(replica: &AssignedReplica) -> bool {
-    read_volume_facts(replica).is_some_and(|facts| facts.ends_former)
+pub(crate) fn ends_previous(replica: &AssignedReplica) -> bool {
+    read_volume_facts(replica).is_some_and(|facts| facts.ends_previous)
 }
 
 /// Returns the reason to wait for a recorded volume that does not exist.

@@ -195,9 +195,9 @@ pub struct AssignedVolumes {
     /// True if the replica's previous container may write to data. It then stops even while the replica waits for a
     /// dependency, which may be waiting for that data.
     pub releases_data: bool,
-    /// True if the replica's previous container must go at once, even if the next image is missing. The node confirms
-    /// that in its observation.
+    /// True if the replica's previous container must be removed immediately, even if the next image is missing. The
+    /// node confirms that in its observation.
     #[doc(hidden)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub ends_former: bool,
+    pub ends_previous: bool,
 }

@@ -6763,7 +6763,7 @@ pub struct Observation {
         ::prost::alloc::string::String,
     >,
     #[prost(bool, tag = "12")]
-    pub former_is_gone: bool,
+    pub previous_is_gone: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeRow {

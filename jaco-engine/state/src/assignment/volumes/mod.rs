@@ -51,9 +51,9 @@ pub(super) fn assign_volumes(
     assigned.releases_data = (!schedule.depends_on.is_empty() && may_hold_data(state, replica))
         || state.holding_transfer(replica).is_some()
         || state.find_safety_hold(replica).is_some();
-    assigned.ends_former = state.must_end_former(replica);
+    assigned.ends_previous = state.must_end_previous(replica);
     if spec.mounts.is_empty() {
-        return (assigned.releases_data || assigned.ends_former).then_some(assigned);
+        return (assigned.releases_data || assigned.ends_previous).then_some(assigned);
     }
     let mut names: Vec<StorageName> =
         schedule.relative_paths().map(|(volume, _)| volume.clone()).collect();

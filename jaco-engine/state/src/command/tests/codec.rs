@@ -106,7 +106,7 @@ fn report() -> Report {
         started_at: Some(Timestamp(9)),
         pull_failures: 2,
         addresses: [(NetworkName::default_network(), "10.244.0.2".parse().unwrap())].into(),
-        former_is_gone: true,
+        previous_is_gone: true,
     };
     let part = |observation, prepared, log_tail| ReplicaReport {
         id: replica_id("shop", "web", 1),

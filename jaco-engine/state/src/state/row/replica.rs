@@ -61,7 +61,7 @@ impl Row for Observation {
             started_at: self.started_at.map(|t| t.0),
             pull_failures: self.pull_failures,
             addresses: self.addresses.iter().map(|(n, a)| (n.to_string(), a.to_string())).collect(),
-            former_is_gone: self.former_is_gone,
+            previous_is_gone: self.previous_is_gone,
         }
     }
     fn read(m: pb::Observation) -> Result<Self, InvalidMessage> {
@@ -81,7 +81,7 @@ impl Row for Observation {
                 .iter()
                 .map(|(n, a)| Ok((parse("addresses", n)?, parse("addresses", a)?)))
                 .collect::<Result<_, InvalidMessage>>()?,
-            former_is_gone: m.former_is_gone,
+            previous_is_gone: m.previous_is_gone,
         })
     }
 }
