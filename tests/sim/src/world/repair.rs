@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use jaco_model::model::Availability;
+use jaco_model::model::{Availability, ReplicaId, ReplicaState};
 
 use super::{World, name};
 use crate::{
@@ -27,8 +27,7 @@ impl World {
         self.end_all_faults().await;
         for _ in 0..MAX_REPAIRS {
             if self.repair_nodes() && self.site.is_whole() {
-                self.restart_ended().await;
-                return Ok(());
+                return self.restart_ended().await;
             }
 
             let is_done = |world: &Self| world.site.is_whole() && world.list_repairs().is_empty();
@@ -40,8 +39,13 @@ impl World {
     }
 
     /// Restarts the services that a fault has ended for good. A scenario repairs its own.
-    async fn restart_ended(&mut self) {
+    async fn restart_ended(&mut self) -> Checked {
         for id in std::mem::take(&mut self.round.struck) {
+            // A short round ends before the node has reported the exit.
+            if self.has_unreported_exit(&id) {
+                self.wait_until(REPAIR_INTERVAL, |world| !world.has_unreported_exit(&id)).await?;
+            }
+
             let has_ended = self.site.state().replica(&id).is_some_and(|row| row.has_ended());
             if has_ended && !Deployment::exists(id.deployment.as_str()) {
                 self.note(format_args!("restart {id}"));
@@ -49,6 +53,19 @@ impl World {
                 self.accept(result);
             }
         }
+        Ok(())
+    }
+
+    /// Returns whether the state shows a replica as running although its container does not.
+    fn has_unreported_exit(&self, id: &ReplicaId) -> bool {
+        let name = format!("jaco.{id}");
+        let hosts = self.site.cluster.hosts().iter();
+        let mut containers = hosts.flat_map(|host| host.engine().containers());
+        let runs = containers.any(|own| own.name == name && own.status.is_alive());
+
+        let state = self.site.state();
+        let observed = state.replica(id).map(|row| row.observed.state);
+        observed == Some(ReplicaState::Running) && !runs
     }
 
     /// Takes the next step until all hosts are nodes that accept replicas. Returns true if nothing is left to do.
