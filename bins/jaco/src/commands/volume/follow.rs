@@ -2,6 +2,7 @@
 
 use std::{
     ops::ControlFlow,
+    slice,
     time::{Duration, Instant},
 };
 
@@ -17,6 +18,8 @@ use crate::{
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The time in which services must be healthy on their new data.
 const START_TIMEOUT: Duration = Duration::from_mins(5);
+/// The time for which a command that has stopped waiting still asks about its transfers.
+const LAST_LOOK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns a function that shows a transfer as a bar on a terminal, and as occasional lines
 /// elsewhere.
@@ -81,19 +84,26 @@ pub(super) async fn follow(
     client: &Client,
     out: &Output,
 ) -> Result<VolumeTransfer, Error> {
-    limit_wait(wait_for(transfer, client, out), transfer, limit).await
+    limit_wait(wait_for(transfer, client, out), slice::from_ref(transfer), limit, client).await
 }
 
-/// Ends the wait for a transfer in the same way.
+/// Ends the wait for some transfers and their services in the same way.
 pub(super) async fn limit_wait<T>(
     waiting: impl Future<Output = Result<T, Error>>,
-    transfer: &VolumeTransfer,
+    transfers: &[VolumeTransfer],
     limit: Option<Duration>,
+    client: &Client,
 ) -> Result<T, Error> {
     let cause = tokio::select! {
         done = waiting => return done,
         () = tokio::time::sleep(limit.unwrap_or(Duration::MAX)) => "the time limit has expired",
         Ok(()) = tokio::signal::ctrl_c() => "stopped waiting",
+    };
+    let Some(transfer) = find_unfinished(transfers, client).await else {
+        return Err(Error::Refused {
+            message: format!("{cause}; the transfer has ended, but its services do not run yet"),
+            hint: "`jaco status` shows what they wait for".to_owned(),
+        });
     };
     Err(Error::Refused {
         message: format!("{cause}, but the {} continues", transfer.kind),
@@ -102,6 +112,20 @@ pub(super) async fn limit_wait<T>(
             transfer.id
         ),
     })
+}
+
+/// Returns a transfer that is not known to have ended.
+async fn find_unfinished<'a>(
+    transfers: &'a [VolumeTransfer],
+    client: &Client,
+) -> Option<&'a VolumeTransfer> {
+    let Ok(Ok(listed)) = tokio::time::timeout(LAST_LOOK_TIMEOUT, client.transfers()).await else {
+        return transfers.first();
+    };
+    let has_ended = |transfer: &VolumeTransfer| {
+        listed.iter().any(|other| other.id == transfer.id && other.has_ended())
+    };
+    transfers.iter().find(|transfer| !has_ended(transfer))
 }
 
 /// Lists the replicas that have to start on the data of a transfer, and do not run yet.

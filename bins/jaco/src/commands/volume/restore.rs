@@ -277,7 +277,7 @@ async fn wait_for_all(
         }
         Ok(done)
     };
-    limit_wait(waiting, &restores[0], Some(limit)).await
+    limit_wait(waiting, restores, Some(limit), client).await
 }
 
 fn warn_about_backup(restore: &VolumeTransfer, out: &Output) {
