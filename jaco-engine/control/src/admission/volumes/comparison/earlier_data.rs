@@ -339,9 +339,12 @@ impl<'a> Comparison<'a> {
 
         self.list_alike(access).into_iter().find_map(|(history, writer)| {
             let owner = &history.volume.deployment;
-            let record = self
-                .find_holder(history)
-                .filter(|_| owner != self.deployment && visible.includes(owner))?;
+            let is_other = owner != self.deployment && visible.includes(owner);
+            if !is_other || self.state.is_deleting_volumes(owner) {
+                return None;
+            }
+
+            let record = self.find_holder(history)?;
             let has_same_name =
                 writer.service == *access.service || key == Some(history.volume.id.key());
             let is_same_image = self.runs_same_image(access, writer);
