@@ -100,8 +100,7 @@ impl AdmittedManifest {
         let is_protected = changed.iter().any(|(service, schedule)| {
             // No revision is left to which a rollback could return, and nobody has seen the image on this data.
             let mut written = state.list_written_data(name, service, schedule).into_iter();
-            let meets_kept_data =
-                is_deleted && remembered.contains_key(*service) && written.any(is_readable);
+            let meets_kept_data = is_deleted && !remembered.is_empty() && written.any(is_readable);
             meets_kept_data || self.writes_protected_data(state, service, schedule)
         });
 

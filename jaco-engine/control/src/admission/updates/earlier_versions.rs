@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_model::model::{
-    CopyId, CopyRole, Mount, ServiceDefinition, StorageName, Timestamp, Volume,
+    CopyId, CopyRole, Mount, ServiceDefinition, StorageName, Timestamp, Volume, image_repository,
 };
 use jaco_state::{
     command::{ApplyDeployment, EarlierVersion},
@@ -109,7 +109,9 @@ impl AdmittedManifest {
     fn rewind(&self, state: &State, keyring: &Keyring, images: &ServiceImages) -> ApplyDeployment {
         let mut document = self.document.clone();
         for (service, (schedule, container)) in &mut document.services {
-            let Some(image) = images.get(service) else { return self.without_services() };
+            let image =
+                images.get(service).or_else(|| self.find_renamed_image(images, &container.image));
+            let Some(image) = image else { return self.without_services() };
             if *image == container.image {
                 continue;
             }
@@ -127,6 +129,17 @@ impl AdmittedManifest {
 
         let (services, documents) = seal_containers(state, keyring, &mut document);
         ApplyDeployment { services, documents, ..self.command.clone() }
+    }
+
+    /// Finds another version of an image among the services that it no longer has, if there is
+    /// exactly one.
+    fn find_renamed_image<'a>(&self, images: &'a ServiceImages, image: &str) -> Option<&'a String> {
+        let mut candidates = images.iter().filter(|(service, earlier)| {
+            !self.document.services.contains_key(*service)
+                && image_repository(earlier) == image_repository(image)
+        });
+        let (_, first) = candidates.next()?;
+        candidates.all(|(_, other)| other == first).then_some(first)
     }
 
     fn without_services(&self) -> ApplyDeployment {
