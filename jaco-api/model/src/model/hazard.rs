@@ -20,6 +20,7 @@ pub enum Hazard {
     /// container would write to the files of a database.
     VolumeShared,
     /// Containers that JACO does not manage, usually Docker Compose's, still write to a volume that would be taken over.
+    /// Or the version that a rollback with data undoes may still run on a node that is down.
     VolumeInUse,
     /// Changed driver options need a new, empty volume, and the old volume holds data.
     VolumeRecreated,

@@ -217,8 +217,10 @@ async fn roll_back(
     let reviewed =
         ReviewedCommand::collect(api, &state, Some(who), plan.to_command(name), false).await?;
     plan.warnings.extend_from_slice(reviewed.findings());
+    let action = "roll it back";
+    allowed.check_action(action, &plan.warnings)?;
     let revision = match reviewed
-        .submit(&membership, Some((who, &request.request_id)), (&allowed, "roll it back"))
+        .submit(&membership, Some((who, &request.request_id)), (&allowed, action))
         .await?
     {
         Outcome::RolledBack { number, .. } => number,

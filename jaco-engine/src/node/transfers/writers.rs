@@ -72,7 +72,17 @@ impl NodeTransfers {
             }
         }
 
+        // The undone version of a replica may write to volumes that its restored version lacks.
         let (_, volumes) = transfer.interrupted_volumes();
+        let is_owner = |replica: &Replica| {
+            volumes.iter().any(|volume| volume.deployment == replica.id.deployment)
+        };
+        self.wait_until(|state| {
+            let mut local = state.replicas_on(self.membership.id);
+            !local.any(|replica| is_owner(replica) && state.may_run_undone_version(replica))
+        })
+        .await;
+
         if let Some(writer) = self.list_writers(volumes).await?.first() {
             let name = &writer.name;
             return Err(TransferError::fail(format!(

@@ -51,8 +51,7 @@ pub fn describe_safety_point(
 pub(super) fn describe_activity(state: &State, name: &DeploymentName) -> Option<String> {
     let record = state.updates(name);
     if let Some(open) = record.rollback.as_ref().filter(|open| !open.has_failed()) {
-        let undone = state.find_undone_replica(name).filter(|_| open.transfers.is_empty());
-        return Some(match undone {
+        return Some(match state.find_undone_replica(name) {
             Some(replica) => {
                 let node = state.node_name(replica.node);
                 format!("the rollback waits for {} to stop on {node}", replica.id)

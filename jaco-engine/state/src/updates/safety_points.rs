@@ -182,21 +182,45 @@ impl State {
             && replica.observed.container.is_none()
     }
 
-    /// Returns a replica whose container may still run the version that a rollback with data undoes.
-    /// It could migrate the restored database, also while its engine does not answer.
+    /// Returns whether a replica's container may still run the version that a rollback with data
+    /// undoes. Its row may already describe the restored version.
+    pub fn may_run_undone_version(&self, replica: &Replica) -> bool {
+        match replica.intent {
+            Intent::Remove => self.updates(&replica.id.deployment).rollback.is_some(),
+            Intent::Run => self.must_end_previous(replica) && !replica.observed.previous_is_gone,
+        }
+    }
+
+    /// Returns a replica for which a rollback with data waits. It could migrate the restored
+    /// database, also while its engine does not answer.
     pub(crate) fn find_undone_replica<'a>(
         &'a self,
         name: &'a DeploymentName,
     ) -> Option<&'a Replica> {
-        let may_run = |replica: &Replica| match replica.intent {
-            Intent::Remove => true,
-            Intent::Run => self.must_end_previous(replica) && !replica.observed.previous_is_gone,
-        };
         let can_answer = |replica: &Replica| {
             self.node(replica.node).is_some_and(|node| node.condition != NodeCondition::Down)
         };
         let mut replicas = self.replicas_of(name).map(|replica| &**replica);
-        replicas.find(|replica| may_run(replica) && can_answer(replica))
+        replicas.find(|replica| self.may_run_undone_version(replica) && can_answer(replica))
+    }
+
+    /// Lists the replicas that may run another version than that of a safety point, and that
+    /// nothing can stop because their nodes are down.
+    pub fn list_stranded_replicas<'a>(
+        &'a self,
+        name: &'a DeploymentName,
+        point: &StoredSafetyPoint,
+    ) -> Vec<&'a Replica> {
+        let saved = self.stored_revision(name, point.revision);
+        let may_differ = |replica: &Replica| {
+            let planned = saved.and_then(|saved| saved.services.get(&replica.id.service));
+            // Until a generation has its own container, the previous one may still run.
+            replica.observed.container.is_none()
+                || planned.is_none_or(|planned| planned.container != replica.container)
+        };
+        let replicas = self.replicas_of(name).map(|replica| &**replica);
+        let stranded = replicas.filter(|replica| is_cut_off(self, replica.node));
+        stranded.filter(|replica| !replica.has_ended() && may_differ(replica)).collect()
     }
 
     /// Returns the pending safety point for which a transfer makes a copy.

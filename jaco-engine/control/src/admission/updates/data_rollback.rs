@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use jaco_manifest::Diagnostic;
 use jaco_model::{
     error::{ApiError, ErrorSubcode},
-    model::{DeploymentName, NodeName, SafetyPoint, VolumeRef, units},
+    model::{DeploymentName, Hazard, NodeName, SafetyPoint, VolumeRef, units},
 };
 use jaco_state::{
     command::{Command, ImageChange},
     state::{
-        CloneDestination, SafetyPointPart, State, StorageCondition, Transfer, TransferOperation,
+        CloneDestination, SafetyPointPart, State, StorageCondition, StoredSafetyPoint, Transfer,
+        TransferOperation,
     },
     summary::updates::describe_safety_point,
 };
@@ -86,6 +87,14 @@ pub(crate) fn plan_data_rollback(
             plan.warnings.push(Diagnostic::of_data(message, Some(hint)));
         }
     }
+    if !plan.transfers.is_empty() {
+        plan.warnings.extend(find_stranded_clients(state, name, stored));
+    }
+    if state.stored_revision(name, stored.revision).is_some_and(|saved| saved.services.is_empty()) {
+        let message = "no service will run, because the images of the saved data are unknown";
+        let hint = "apply the files that belong to that data".to_owned();
+        plan.warnings.push(Diagnostic::of_data(message.to_owned(), Some(hint)));
+    }
     if let Some(earlier) = state.find_earlier_safety_point(name, stored) {
         let message = "another failed version had already run on this data".to_owned();
         let revision = earlier.revision;
@@ -100,6 +109,30 @@ pub(crate) fn plan_data_rollback(
         plan.warnings.push(Diagnostic::of_data(message, None));
     }
     Ok(plan)
+}
+
+/// Finds the nodes on which the undone version cannot be stopped. When such a node returns, its
+/// containers reach the restored database before they are stopped.
+fn find_stranded_clients(
+    state: &State,
+    name: &DeploymentName,
+    point: &StoredSafetyPoint,
+) -> Vec<Diagnostic> {
+    let mut by_node = BTreeMap::<NodeName, Vec<_>>::new();
+    for replica in state.list_stranded_replicas(name, point) {
+        by_node.entry(state.node_name(replica.node)).or_default().push(&replica.id);
+    }
+
+    let describe = |(node, replicas)| {
+        let replicas = units::join(replicas);
+        let message = format!(
+            "{node} is down, so {replicas} may still run the undone version there, and write to \
+             the restored data"
+        );
+        let hint = format!("wait until {node} is back, or make sure that it is switched off");
+        Hazard::VolumeInUse.to_warning(message, hint)
+    };
+    by_node.into_iter().map(describe).collect()
 }
 
 /// Plans to rename a copy into volumes, or to send it to the node to which they have moved since.

@@ -77,10 +77,14 @@ impl Shop {
         self.settle().await;
     }
 
-    async fn apply_saved(&self, compose: &Value) {
+    async fn begin_saved_apply(&self, compose: &Value) {
         let jaco = json!({"deployment": "shop", "safety_point": true}).to_string();
         let files = Apply { jaco, compose: compose.to_string(), ..Apply::default() };
         self.client().apply(files).await.unwrap();
+    }
+
+    async fn apply_saved(&self, compose: &Value) {
+        self.begin_saved_apply(compose).await;
         self.settle().await;
     }
 }
@@ -120,6 +124,28 @@ async fn kept_data_gets_a_safety_point_before_it_meets_another_image() {
     shop.roll_back_with_data().await;
     assert!(shop.has_build("good"));
     assert_eq!(shop.read(DATA), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn kept_data_gets_a_safety_point_before_it_meets_a_renamed_service() {
+    for (image, is_same_program) in [("acme/postgres:16", true), ("acme/converter:1", false)] {
+        let shop = Shop::with_rows().await;
+        shop.delete(false).await;
+        let mut compose = with_image(database(&["data"]), image);
+        compose["services"] = json!({"store": compose["services"]["db"]});
+        shop.apply(&compose, &json!({})).await;
+        shop.write(DATA, "ruins");
+        let file = shop.locate(DATA).1.join("file");
+
+        let options = DataRollbackOptions::new();
+        let done = shop.client().rollback_with_data(&name("shop"), &options).await.unwrap();
+        shop.settle().await;
+        assert_eq!(fs::read_to_string(&file).unwrap(), "rows");
+        assert!(shop.has_build("good"));
+        assert_eq!(shop.site.state().replicas().count(), usize::from(is_same_program));
+        let is_announced = done.warnings.iter().any(|own| own.message.contains("no service"));
+        assert_eq!(is_announced, !is_same_program);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -36,11 +36,32 @@ impl Shop {
         self.client().rollback_with_data(&name("shop"), &DataRollbackOptions::new()).await.unwrap();
     }
 
+    async fn wait_for_rollback(&self) {
+        self.wait_until("its end", |state| !state.is_using_safety_point(&name("shop"))).await;
+    }
+
+    async fn read_activity(&self) -> String {
+        let updates = self.client().updates(&UpdateQuery::new()).await.unwrap();
+        updates[0].activity.clone().unwrap()
+    }
+
     async fn assert_waits_for_client(&self) {
         assert!(self.site.state().replicas().all(|replica| !replica.is_running()));
-        let updates = self.client().updates(&UpdateQuery::new()).await.unwrap();
-        let activity = updates[0].activity.as_deref();
-        assert_eq!(activity, Some("the rollback waits for shop.web.2 to stop on c"));
+        assert_eq!(self.read_activity().await, "the rollback waits for shop.web.2 to stop on c");
+    }
+
+    /// Rolls back while the containers on the node of the data take long to stop.
+    async fn roll_back_behind_slow_writer(&self) {
+        let file = self.locate(DATA).1.join("file");
+        self.site.cluster.host(1).engine().delay(Op::Stop, Duration::from_secs(20));
+        self.begin_data_rollback().await;
+        sleep(Duration::from_secs(10)).await;
+        let activity = self.read_activity().await;
+        assert!(activity.starts_with("the rollback waits for shop."), "{activity}");
+        assert_eq!(fs::read_to_string(&file).unwrap(), "ruins");
+
+        self.wait_for_rollback().await;
+        assert_eq!(fs::read_to_string(&file).unwrap(), "rows");
     }
 
     async fn roll_back_without_engine(&self) {
@@ -112,6 +133,95 @@ async fn an_undone_client_stops_even_if_its_earlier_image_is_missing() {
 
     shop.begin_data_rollback().await;
     assert!(shop.site.state().is_using_safety_point(&name("shop")));
-    shop.wait_until("its end", |state| !state.is_using_safety_point(&name("shop"))).await;
+    shop.wait_for_rollback().await;
     assert!(engine.containers().iter().all(|container| !container.name.contains("web")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_asks_while_the_undone_version_is_on_a_node_that_is_down() {
+    for is_cordoned in [false, true] {
+        let mut shop = Shop::with_ruinous_client(json!({})).await;
+        if is_cordoned {
+            shop.cordon_client().await;
+        }
+        shop.lose(&"c".parse().unwrap()).await;
+
+        let options = DataRollbackOptions::new();
+        let refused = shop.client().rollback_with_data(&name("shop"), &options).await;
+        assert_asks(refused, Hazard::VolumeInUse, "c is down, so shop.web.2 may still run");
+        assert_eq!(shop.read(DATA), "ruins");
+
+        let options = options.allowing([Hazard::VolumeInUse]);
+        shop.client().rollback_with_data(&name("shop"), &options).await.unwrap();
+        shop.wait_for_rollback().await;
+        assert_eq!(shop.read(DATA), "rows");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_does_not_ask_about_an_unchanged_service_on_a_node_that_is_down() {
+    let mut compose = pinned(database_of(&["data"]), "b");
+    let on_c = json!({"placement": {"constraints": ["node.hostname == c"]}});
+    compose["services"]["web"] = json!({"image": "app:1", "deploy": on_c});
+    let mut shop = Shop::with(&compose, &json!({})).await;
+    shop.write(DATA, "rows");
+    shop.apply_saved(&with_image(compose, "acme/postgres:16")).await;
+    shop.write(DATA, "ruins");
+    shop.lose(&"c".parse().unwrap()).await;
+
+    shop.begin_data_rollback().await;
+    shop.wait_for_rollback().await;
+    assert_eq!(shop.read(DATA), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_waits_for_a_writer_whose_restored_version_lacks_the_volume() {
+    let mut compose = pinned(database_of(&["data"]), "b");
+    compose["services"]["db"]["image"] = json!("app:1");
+    compose["services"]["db"]["stop_grace_period"] = json!("2m");
+    let shop = Shop::with(&compose, &json!({})).await;
+    shop.write(DATA, "rows");
+    let mut detached = compose.clone();
+    detached["services"]["db"]["volumes"] = json!([]);
+    shop.confirm(&detached, &json!({}), Hazard::VolumeDetached).await;
+    shop.apply_saved(&with_image(compose, "app:2")).await;
+    shop.write(DATA, "ruins");
+
+    shop.roll_back_behind_slow_writer().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_waits_for_a_migration_that_it_has_interrupted() {
+    let mut compose = pinned(database_of(&["data"]), "b");
+    compose["services"]["db"]["image"] = json!("app:1");
+    compose["services"]["migrate"] = compose["services"]["db"].clone();
+    compose["services"]["migrate"]["stop_grace_period"] = json!("2m");
+    compose["services"]["db"]["depends_on"] =
+        json!({"migrate": {"condition": "service_completed_successfully"}});
+    let shop = Shop::start().await;
+    let engine = shop.site.cluster.host(1).engine();
+    let find_migration = || {
+        let mut containers = engine.containers().into_iter();
+        containers.find(|own| own.name.contains("migrate") && own.status.is_alive())
+    };
+
+    shop.try_apply("shop", &compose, &json!({}), &[]).await.unwrap();
+    shop.wait_until("the first migration", |_| find_migration().is_some()).await;
+    engine.exit(&find_migration().unwrap().id, 0);
+    shop.wait_until("the first version", |state| {
+        let rollout = state.deployment(&name("shop")).and_then(|row| row.rollout.as_ref());
+        rollout.is_none_or(|rollout| rollout.ended_at.is_some())
+            && state.replicas().any(|replica| replica.id.service == "db" && replica.is_running())
+    })
+    .await;
+    sleep(Duration::from_secs(5)).await;
+    shop.write(DATA, "rows");
+
+    compose["services"]["migrate"]["image"] = json!("app:2");
+    shop.begin_saved_apply(&compose).await;
+    shop.wait_until("the second migration", |_| find_migration().is_some()).await;
+    sleep(Duration::from_secs(3)).await;
+    shop.write(DATA, "ruins");
+
+    shop.roll_back_behind_slow_writer().await;
 }
