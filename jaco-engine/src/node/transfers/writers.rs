@@ -4,10 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use jaco_model::model::{Assignment, CopyConsistency, Intent, Replica, VolumeRef};
 use jaco_runtime::{
-    container::{Capability, Container},
+    container::{Capability, Container, ContainerSummary, label},
     spec::replica_labels,
 };
-use jaco_state::state::{CopyOrigin, Transfer};
+use jaco_state::state::{CopyOrigin, State, Transfer};
 use tokio::time::sleep;
 
 use super::{NodeTransfers, error::TransferError};
@@ -22,6 +22,18 @@ fn knows_hold(assignment: Option<&Assignment>, held: &Replica) -> bool {
 
     assigned.intent == Intent::Remove
         || (held.intent == Intent::Run && assigned.generation >= held.generation)
+}
+
+/// Returns whether a replica that was held has rightly got this container since. An apply releases
+/// a replica by taking its volume away.
+fn is_released_successor(state: &State, held: &Replica, container: &ContainerSummary) -> bool {
+    let generation = container.labels.get(label::GENERATION).and_then(|text| text.parse().ok());
+    let is_released = state.replica(&held.id).is_some_and(|row| {
+        row.intent == Intent::Run
+            && state.holding_transfer(row).is_none()
+            && state.find_safety_hold(row).is_none()
+    });
+    is_released && generation >= Some(held.generation)
 }
 
 impl NodeTransfers {
@@ -99,9 +111,13 @@ impl NodeTransfers {
         let _ = self.assignments.clone().wait_for(is_known).await;
 
         let labels = replica_labels(self.membership.cluster, &replica.id.to_string());
-        while !self.runtime.list(&labels).await?.is_empty() {
+        loop {
+            let containers = self.runtime.list(&labels).await?;
+            let state = self.state();
+            if containers.iter().all(|own| is_released_successor(&state, replica, own)) {
+                return Ok(());
+            }
             sleep(STOP_POLL_INTERVAL).await;
         }
-        Ok(())
     }
 }
