@@ -12,7 +12,7 @@ use super::{
     rejection::Rejection,
     subnet,
 };
-use crate::state::{State, StoredService, Transaction};
+use crate::state::{Rules, State, StoredService, Transaction};
 
 /// Returns the container that a sidecar must be attached to now.
 pub(super) fn main_container(
@@ -45,7 +45,13 @@ pub(super) fn create_sidecar(
     if tx.view().replica(&id).is_some() {
         return Err(Rejection::conflict(format!("replica {id} exists already")));
     }
-    bind_volumes(tx, name, &plan, node)?;
+    // A second row would give it an empty namesake of its data. It waits until the pair has moved.
+    let state = tx.view();
+    let main_row = state.replica(main);
+    let distant = main_row.and_then(|row| state.find_volume_away_from(row, &plan.schedule));
+    if distant.is_none() || !state.follows(Rules::V0_1_4) {
+        bind_volumes(tx, name, &plan, node)?;
+    }
     subnet::provide(tx, name, &plan.schedule, node)?;
     address::provide_if_any(tx, name, service, &plan.schedule);
     let mut row = deployment(tx, name)?;

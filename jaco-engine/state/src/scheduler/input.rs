@@ -164,7 +164,9 @@ impl<'a> ServiceInput<'a> {
         if forced && self.cannot_move(replica) {
             return self.given_up.push(replica);
         }
-        let moves = self.must_move(replica, node) || (outdated && pass.lacks_volume(replica));
+        let moves = self.must_move(replica, node)
+            || (outdated && pass.lacks_volume(replica))
+            || pass.must_follow_sidecar(replica, self.planned);
         let lost = !node.condition.holds_replicas();
         let is_due = lost && (self.is_free_of_node(replica) || self.is_due(pass, replica, node));
         if is_due && (self.may_roll() || !outdated) {

@@ -13,6 +13,7 @@ use super::{
     volumes::VolumeGroup,
 };
 use crate::{
+    assignment::depend::has_started,
     command::binds_added_volumes,
     state::{State, StoredService},
     traffic::RequestTrials,
@@ -203,6 +204,19 @@ impl<'a> Pass<'a> {
                     group.common_nodes(self).is_some_and(|nodes| !nodes.contains(&replica.node))
                 }
             })
+    }
+
+    /// Returns whether a sidecar of a replica cannot start, because its data is on another node.
+    pub(super) fn must_follow_sidecar(&self, replica: &Replica, service: &StoredService) -> bool {
+        // The volumes of a service include those of its sidecars, which take longer to find.
+        let mut volumes = service.schedule.local_volumes();
+        if volumes.all(|volume| self.state.has_volume_on(volume, replica.node)) {
+            return false;
+        }
+
+        self.state.sidecars_of(&replica.id).iter().any(|sidecar| {
+            !has_started(sidecar) && self.state.find_distant_volume(sidecar).is_some()
+        })
     }
 
     /// Returns the nodes of a service's existing volumes, or else the node on which its group has data. Empty for a global

@@ -3,10 +3,11 @@
 use std::{cmp::Reverse, collections::BTreeMap, ops::Bound};
 
 use jaco_model::model::{
-    DeploymentName, NodeId, Replica, ReplicaId, ServiceName, Slot, StorageName,
+    DeploymentName, Intent, NodeId, Replica, ReplicaId, ServiceDefinition, ServiceName, Slot,
+    StorageName,
 };
 
-use crate::state::{Rules, State, is_host_path, view::lowest_replica_id};
+use crate::state::{Rules, State, VolumeRecord, is_host_path, view::lowest_replica_id};
 
 /// An anonymous volume of one replica. The next container of the replica mounts it again. If the replica is
 /// removed, the replica that replaces it mounts the volume.
@@ -62,6 +63,29 @@ impl State {
         // A completed replica stays behind when its volume is forgotten, or adopted on another node.
         let is_left_behind = replica.is_completed() && self.follows(Rules::V0_1_2);
         next.local_volumes().filter(is_elsewhere).any(|volume| is_left_behind || !uses(volume))
+    }
+
+    /// Returns a volume of a sidecar that is on another node. Its main replica was placed before
+    /// the sidecar got that volume.
+    pub(crate) fn find_distant_volume(&self, sidecar: &Replica) -> Option<&VolumeRecord> {
+        if sidecar.intent != Intent::Run {
+            return None;
+        }
+        let main = self.main_replica_of(sidecar)?;
+        self.find_volume_away_from(main, &self.service_of_replica(sidecar)?.schedule)
+    }
+
+    /// Returns a volume of a sidecar's definition that is on another node than its main replica.
+    pub(crate) fn find_volume_away_from(
+        &self,
+        main: &Replica,
+        sidecar: &ServiceDefinition,
+    ) -> Option<&VolumeRecord> {
+        if self.service_of_replica(main)?.schedule.is_global() {
+            return None;
+        }
+        let missing = sidecar.local_volumes().filter(|name| !self.has_volume_on(name, main.node));
+        missing.filter_map(|name| self.used_volume(name)).find(|record| !record.volume.removing)
     }
 
     /// Volumes of a replica, by path.

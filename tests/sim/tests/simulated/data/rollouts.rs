@@ -1,5 +1,6 @@
 //! Tests what rollouts and their automatic rollbacks do to volumes.
 
+use jaco_client::MoveOptions;
 use jaco_model::model::{ReplicaState, RevisionOrigin};
 use jaco_runtime::testing::Op;
 
@@ -82,4 +83,53 @@ async fn a_rollback_to_the_oldest_revision_takes_back_what_was_weakened() {
         !state.own_policy(&name("shop"), &"jaco_shop_data".into()).is_disposable
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_move_ends_although_an_apply_takes_its_volume_from_the_stopping_service() {
+    for is_of_sidecar in [false, true] {
+        let mut before = database(&["data"]);
+        let mut after = database(&["other"]);
+        if is_of_sidecar {
+            for compose in [&mut before, &mut after] {
+                compose["services"]["db"]["network_mode"] = json!("service:web");
+                compose["services"]["web"] = json!({"image": "app:1"});
+            }
+        }
+        let shop = Shop::with(&before, &json!({})).await;
+        shop.write("shop/data", "rows");
+        let engine = shop.site.cluster.host(shop.locate("shop/data").0).engine();
+        engine.delay(Op::Stop, Duration::from_millis(3_025));
+
+        let started = shop.volume("shop/data").start_move(&MoveOptions::new()).await;
+        shop.wait_until("the hold", |state| {
+            state.replicas().any(|replica| state.holding_transfer(replica).is_some())
+        })
+        .await;
+        shop.try_apply("shop", &after, &json!({}), &[Hazard::VolumeDetached]).await.unwrap();
+        shop.finish(started).await;
+
+        shop.try_apply("shop", &before, &json!({}), &[Hazard::VolumeDetached]).await.unwrap();
+        shop.settle().await;
+        assert_eq!(shop.read("shop/data"), "rows");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_sidecar_takes_its_main_service_to_its_data() {
+    for order in ["start-first", "stop-first"] {
+        let mut compose = pinned(database(&["data"]), "b");
+        let on_c = json!({"placement": {"constraints": ["node.hostname == c"]}});
+        compose["services"]["web"] = json!({"image": "app:1", "deploy": on_c});
+        let shop = Shop::with(&compose, &json!({})).await;
+        shop.write("shop/data", "rows");
+
+        compose["services"]["web"]["deploy"] = json!({"update_config": {"order": order}});
+        compose["services"]["reader"] =
+            json!({"image": "app:1", "network_mode": "service:web", "volumes": ["data:/in:ro"]});
+        shop.apply(&compose, &json!({})).await;
+
+        assert_eq!(shop.read("shop/in"), "rows");
+        assert!(!shop.site.locate_host(2).join("jaco_shop_data").exists());
+    }
 }
