@@ -208,7 +208,7 @@ impl<'a> Pass<'a> {
 
     /// Returns whether a sidecar of a replica cannot start, because its data is on another node.
     pub(super) fn must_follow_sidecar(&self, replica: &Replica, service: &StoredService) -> bool {
-        // The volumes of a service include those of its sidecars, which take longer to find.
+        // A service lists its sidecars' volumes too, which is cheaper than finding the sidecars.
         let mut volumes = service.schedule.local_volumes();
         if volumes.all(|volume| self.state.has_volume_on(volume, replica.node)) {
             return false;

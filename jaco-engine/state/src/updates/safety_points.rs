@@ -204,7 +204,7 @@ impl State {
         replicas.find(|replica| self.may_run_undone_version(replica) && can_answer(replica))
     }
 
-    /// Lists the replicas that may run another version than that of a safety point, and that
+    /// Lists the replicas that may run a version that differs from a safety point's, and that
     /// nothing can stop because their nodes are down.
     pub fn list_stranded_replicas<'a>(
         &'a self,
