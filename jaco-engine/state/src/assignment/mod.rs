@@ -158,9 +158,8 @@ pub fn waiting_on(state: &State, replica: &Replica) -> Vec<String> {
     if let Some(volume) = state.find_awaited_volume(replica) {
         return vec![volumes::describe_awaited(state, volume)];
     }
-    if let Some(record) = state.find_distant_volume(replica) {
-        let node = state.node_name(record.volume.node);
-        return vec![format!("{}, which is on {node}", state.volume_id(record))];
+    if let Some(volume) = state.find_distant_volume(replica) {
+        return vec![volumes::describe_distant(state, volume)];
     }
     let own = state.stored_revision(&replica.id.deployment, replica.revision);
     let in_force = state.active_revision(&replica.id.deployment);

@@ -129,3 +129,9 @@ pub(super) fn describe_awaited(state: &State, volume: &VolumeRef) -> String {
     let advice: Vec<_> = remedies.iter().map(ToString::to_string).collect();
     format!("{awaited}: {}", advice.join("; "))
 }
+
+/// Describes a volume of another node. A directory that has no row yet has its node in its name.
+pub(super) fn describe_distant(state: &State, volume: &StorageName) -> String {
+    let Some(record) = state.used_volume(volume) else { return format!("the directory {volume}") };
+    format!("{}, which is on {}", state.volume_id(record), state.node_name(record.volume.node))
+}

@@ -7,7 +7,7 @@ use jaco_model::model::{
     StorageName,
 };
 
-use crate::state::{Rules, State, VolumeRecord, is_host_path, view::lowest_replica_id};
+use crate::state::{Rules, State, is_host_path, view::lowest_replica_id};
 
 /// An anonymous volume of one replica. The next container of the replica mounts it again. If the replica is
 /// removed, the replica that replaces it mounts the volume.
@@ -47,10 +47,8 @@ impl State {
         if next.is_global() || next.beside.is_some() {
             return false;
         }
-        let is_elsewhere = |volume: &&StorageName| match self.volume(volume) {
-            Some(_) => !self.has_volume_on(volume, replica.node),
-            // The directory of a node that has left exists nowhere.
-            None if is_host_path(volume) => self.node_of_host_path(volume) != Some(replica.node),
+        let is_elsewhere = |volume: &&StorageName| match self.is_volume_on(volume, replica.node) {
+            Some(is_here) => !is_here,
             None => planned.get(*volume).is_some_and(|node| *node != replica.node),
         };
         // The revision that created the container may be gone, but later ones have the same content.
@@ -65,9 +63,19 @@ impl State {
         next.local_volumes().filter(is_elsewhere).any(|volume| is_left_behind || !uses(volume))
     }
 
+    /// Returns whether a volume belongs on a node, or `None` if it has no place yet.
+    fn is_volume_on(&self, volume: &StorageName, node: NodeId) -> Option<bool> {
+        match self.volume(volume) {
+            Some(_) => Some(self.has_volume_on(volume, node)),
+            // The directory of a node that has left exists nowhere.
+            None if is_host_path(volume) => Some(self.node_of_host_path(volume) == Some(node)),
+            None => None,
+        }
+    }
+
     /// Returns a volume of a sidecar that is on another node. Its main replica was placed before
     /// the sidecar got that volume.
-    pub(crate) fn find_distant_volume(&self, sidecar: &Replica) -> Option<&VolumeRecord> {
+    pub(crate) fn find_distant_volume(&self, sidecar: &Replica) -> Option<&StorageName> {
         if sidecar.intent != Intent::Run {
             return None;
         }
@@ -76,16 +84,17 @@ impl State {
     }
 
     /// Returns a volume of a sidecar's definition that is on another node than its main replica.
-    pub(crate) fn find_volume_away_from(
+    pub(crate) fn find_volume_away_from<'a>(
         &self,
         main: &Replica,
-        sidecar: &ServiceDefinition,
-    ) -> Option<&VolumeRecord> {
+        sidecar: &'a ServiceDefinition,
+    ) -> Option<&'a StorageName> {
         if self.service_of_replica(main)?.schedule.is_global() {
             return None;
         }
-        let missing = sidecar.local_volumes().filter(|name| !self.has_volume_on(name, main.node));
-        missing.filter_map(|name| self.used_volume(name)).find(|record| !record.volume.removing)
+        let is_away = |name: &&StorageName| self.is_volume_on(name, main.node) == Some(false);
+        let is_kept = |name: &&StorageName| self.volume(name).is_none_or(|row| !row.removing);
+        sidecar.local_volumes().filter(is_away).find(is_kept)
     }
 
     /// Volumes of a replica, by path.

@@ -28,8 +28,12 @@ impl Shop {
 
     /// Resolves a service with `./data` on a node, or on another machine.
     fn resolve_on(&self, node: Option<NodeName>, image: &str, volumes: &Value) -> Apply {
-        let jaco = json!({"deployment": "shop", "volumes": volumes});
         let compose = json!({"services": {"db": {"image": image, "volumes": ["./data:/data"]}}});
+        self.resolve_project(node, compose, volumes)
+    }
+
+    fn resolve_project(&self, node: Option<NodeName>, compose: Value, volumes: &Value) -> Apply {
+        let jaco = json!({"deployment": "shop", "volumes": volumes});
         let sources = [("jaco.yaml", jaco), ("compose.yml", compose)]
             .map(|(name, text)| Source { name: name.to_owned(), text: text.to_string() });
 
@@ -330,4 +334,29 @@ async fn a_volume_that_is_bound_to_an_empty_mount_point_is_not_the_data() {
     shop.wait_for_reason("is no longer the directory").await;
     sleep(Duration::from_mins(2)).await;
     shop.find_copy_with("rows").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_sidecar_takes_its_main_service_to_its_directory() {
+    for exists in [false, true] {
+        let on_c = json!({"placement": {"constraints": ["node.hostname == c"]}});
+        let mut compose = json!({"services": {"web": {"image": "app:1", "deploy": on_c}}});
+        let shop = Shop::with(&compose, &json!({})).await;
+        fs::create_dir_all(shop.site.locate_project(HOME, "shop")).unwrap();
+        if exists {
+            fs::create_dir(shop.locate_directory()).unwrap();
+            fs::write(shop.locate_directory().join("file"), "rows").unwrap();
+        }
+
+        compose["services"]["web"]["deploy"] = json!({});
+        compose["services"]["side"] =
+            json!({"image": "app:1", "network_mode": "service:web", "volumes": ["./data:/data"]});
+        let files = shop.resolve_project(Some(host_name(HOME)), compose, &json!({}));
+        shop.client().apply(files).await.unwrap();
+        shop.settle().await;
+
+        assert_eq!(shop.node_of(DATA), host_name(HOME));
+        assert_eq!(shop.read(DATA), if exists { "rows" } else { "" });
+        assert_eq!(shop.site.state().volume_records().count(), 1);
+    }
 }

@@ -133,3 +133,33 @@ async fn a_new_sidecar_takes_its_main_service_to_its_data() {
         assert!(!shop.site.locate_host(2).join("jaco_shop_data").exists());
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_new_sidecar_waits_for_its_data_while_its_main_service_cannot_move() {
+    for is_pinned in [false, true] {
+        let mut compose = pinned(database(&["data"]), "b");
+        let on_c = json!({"placement": {"constraints": ["node.hostname == c"]}});
+        compose["services"]["web"] = json!({"image": "app:1", "deploy": on_c});
+        if !is_pinned {
+            compose["services"]["web"]["volumes"] = json!(["uploads:/uploads"]);
+            compose["volumes"]["uploads"] = json!({});
+        }
+        let shop = Shop::with(&compose, &json!({})).await;
+        shop.write("shop/data", "rows");
+
+        if !is_pinned {
+            compose["services"]["web"]["deploy"] = json!({});
+        }
+        compose["services"]["reader"] =
+            json!({"image": "app:1", "network_mode": "service:web", "volumes": ["data:/in:ro"]});
+        shop.try_apply("shop", &compose, &json!({}), &[]).await.unwrap();
+        shop.wait_for_reason("shop/data, which is on b").await;
+        sleep(Duration::from_mins(2)).await;
+
+        let state = shop.site.state();
+        let running = state.replicas().filter(|replica| replica.is_running());
+        let services = Vec::from_iter(running.map(|replica| replica.id.service.as_str()));
+        assert_eq!(services, ["db", "web"]);
+        assert!(!shop.site.locate_host(2).join("jaco_shop_data").exists());
+    }
+}
