@@ -129,7 +129,7 @@ fn find_stranded_clients(
             "{node} is down, so {replicas} may still run the undone version there, and write to \
              the restored data"
         );
-        let hint = format!("wait until {node} is back, or make sure that it is switched off");
+        let hint = format!("wait until {node} is back, or make sure that nothing runs on its host");
         Hazard::VolumeInUse.to_warning(message, hint)
     };
     by_node.into_iter().map(describe).collect()
