@@ -101,8 +101,8 @@ pub(super) async fn limit_wait<T>(
     };
     let Some(transfer) = find_unfinished(transfers, client).await else {
         return Err(Error::Refused {
-            message: format!("{cause}; the transfer has ended, but its services do not run yet"),
-            hint: "`jaco status` shows what they wait for".to_owned(),
+            message: format!("{cause}; the transfer has ended, but its services may not run yet"),
+            hint: "`jaco status` shows whether they do, or what they wait for".to_owned(),
         });
     };
     Err(Error::Refused {
