@@ -4,6 +4,7 @@
 //! would be left.
 
 use jaco_model::model::{NodeName, RecoveryPoint, Timestamp, VolumeBackup, VolumeRef};
+use jaco_state::state::StorageCondition;
 
 use super::operator::{Checked, Operator};
 use crate::{
@@ -48,8 +49,9 @@ impl Operator<'_> {
     }
 
     pub(super) fn list_promises(&self, disaster: Disaster) -> Vec<Promise> {
+        let state = self.world.site.state();
         let mut promises = Vec::new();
-        for exposure in self.world.site.state().assess_volumes() {
+        for exposure in state.assess_volumes() {
             let loss = match disaster {
                 Disaster::OwnNode => exposure.if_node_lost,
                 Disaster::AllNodes => exposure.if_all_lost,
@@ -61,6 +63,13 @@ impl Operator<'_> {
             if !self.is_own(&volume.deployment) {
                 continue;
             }
+            // What stands in the place of missing data says nothing about the data, which may have
+            // lost these writes elsewhere before its backup.
+            let record = state.used_volume(&volume.name);
+            if record.is_some_and(|record| record.condition == StorageCondition::Missing) {
+                continue;
+            }
+
             let live = files::read(&self.world.site.locate_volume(&node, &volume.name));
             let surely_taken =
                 Timestamp(point.taken_at.0 - self.world.site.largest_skew().as_millis() as u64);
