@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use crate::{site::FLOATING_ADDRESS, world::World};
 
 const VISIT_INTERVAL: Duration = Duration::from_millis(10);
-/// The time after a fault within which a second holder must have given way.
+/// The time after a fault or a new assignment within which a second holder must have given way.
 pub(super) const YIELD_TIME: Duration = Duration::from_secs(4);
 
 pub(super) struct Visitor(Arc<Mutex<VisitorState>>);
@@ -22,8 +22,10 @@ struct VisitorState {
     /// The hosts whose daemons would serve a client. The kernel of another may have the address.
     serving: BTreeSet<usize>,
     longest_outage: Duration,
-    /// The time since which there has been no fault.
+    /// The time since which there has been no fault, and no new assignment.
     calm_since: Option<Instant>,
+    /// The epoch of the last assignment.
+    epoch: Option<u64>,
     /// Hosts that had the address together, although they had time to give way.
     rivals: Option<Vec<usize>>,
 }
@@ -35,6 +37,12 @@ impl VisitorState {
         if world.has_fault() || self.serving.len() < site.hosts().len() {
             self.calm_since = None;
             return;
+        }
+
+        // A drain hands the address over without a fault. The next holder takes it first.
+        let epoch = site.state().edge().assignment.map(|assignment| assignment.epoch);
+        if std::mem::replace(&mut self.epoch, epoch) != epoch {
+            self.calm_since = None;
         }
 
         let holders = site.outside.lan.list_holders(FLOATING_ADDRESS);
