@@ -34,6 +34,8 @@ impl WorkerMemory {
         now: Now,
     ) {
         let id = (c.id.clone(), c.started_at);
+        // Any other verdict on this run ends the wait for its completion.
+        let due_at = self.completes_at.take();
         if let Some(run) = &mut self.run {
             run.alive = false;
         }
@@ -70,12 +72,13 @@ impl WorkerMemory {
         } else if finished {
             let completes_at = match replica.mode {
                 Mode::Job => now.at,
-                Mode::Service => *self.completes_at.get_or_insert(now.at + COMPLETION_DELAY),
+                Mode::Service => due_at.unwrap_or(now.at + COMPLETION_DELAY),
             };
             if completes_at <= now.at {
-                self.completes_at = None;
                 self.counted = Some(id);
                 self.end = Some(End::Completed);
+            } else {
+                self.completes_at = Some(completes_at);
             }
         } else if condition == RestartCondition::None {
             self.counted = Some(id);

@@ -82,6 +82,28 @@ async fn a_sidecar_that_ends_with_its_main_container_has_not_completed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_sidecar_that_ends_just_before_its_main_container_starts_again() {
+    for is_removed in [false, true] {
+        let engine = FakeRuntime::new();
+        let mut node = running_pair(&engine, |s| s.network = true).await;
+        node.change_replica(WEB, |r| r.restart.condition = RestartCondition::OnFailure);
+        engine.exit(NAME, 0);
+        node.pass(Duration::from_secs(1)).await;
+
+        if is_removed {
+            engine.remove_behind("jaco.shop.vpn.1");
+        } else {
+            engine.exit("jaco.shop.vpn.1", 137);
+        }
+        node.until("it is beside it", is_attached).await;
+        node.pass(Duration::from_secs(10)).await;
+
+        assert!(container(&node, NAME).unwrap().status.is_alive());
+        assert!(!node.states(WEB).contains(&ReplicaState::Completed));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_sidecar_is_recreated_when_its_main_container_is_replaced() {
     let engine = FakeRuntime::new();
     let mut node = running_pair(&engine, |s| s.network = true).await;
