@@ -13,6 +13,7 @@ mod unmounted;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
+    ops::Range,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
     sync::Arc,
@@ -71,8 +72,8 @@ pub struct Site {
     /// A directory on a file server, which all hosts mount.
     share: PathBuf,
     began: Instant,
-    /// The time by which all clocks were set forward.
-    skipped: Duration,
+    /// The times that the clocks have skipped.
+    leaps: Vec<Range<Timestamp>>,
     /// The hosts that have lost their disks, and can only return as new nodes.
     blank: BTreeSet<usize>,
     /// The hosts that have booted without the disk of their data, with the volumes on it.
@@ -148,7 +149,7 @@ impl Site {
             volumes,
             share,
             began,
-            skipped: Duration::ZERO,
+            leaps: Vec::new(),
             blank: BTreeSet::new(),
             unmounted: BTreeMap::new(),
             off: BTreeSet::new(),
@@ -220,19 +221,31 @@ impl Site {
 
     /// Returns the time on a correct clock.
     pub fn now(&self) -> Timestamp {
-        EPOCH.after(self.elapsed() + self.skipped)
+        EPOCH.after(self.elapsed() + self.skipped())
     }
 
     pub(crate) fn skipped(&self) -> Duration {
-        self.skipped
+        self.leaps.iter().map(|leap| leap.end.since(leap.start)).sum()
     }
 
     /// Sets all clocks forward, which is much faster than to simulate the time.
     pub fn skip(&mut self, time: Duration) {
-        self.skipped += time;
+        let now = self.now();
+        self.leaps.push(now..now.after(time));
         for at in self.hosts() {
             self.set_skew(at, 0);
         }
+    }
+
+    /// Returns what a correct clock showed at an instant. A node dates an event by its age, which
+    /// leads to a skipped time if the clocks have leapt since.
+    pub(crate) fn undo_leaps(&self, mut time: Timestamp) -> Timestamp {
+        for leap in self.leaps.iter().rev() {
+            if leap.contains(&time) {
+                time = Timestamp(time.0 - (leap.end.0 - leap.start.0));
+            }
+        }
+        time
     }
 
     /// Returns the most by which a time in the cluster's records may be wrong.
@@ -249,12 +262,12 @@ impl Site {
     pub(crate) fn set_skew(&mut self, at: usize, milliseconds: i64) {
         self.largest_skew =
             self.largest_skew.max(Duration::from_millis(milliseconds.unsigned_abs()));
-        let skipped = i64::try_from(self.skipped.as_millis()).expect("it is some weeks");
+        let skipped = i64::try_from(self.skipped().as_millis()).expect("it is some weeks");
         self.cluster.host(at).set_clock_ahead(skipped + milliseconds);
     }
 
     /// Returns the numbers of the hosts.
-    pub fn hosts(&self) -> std::ops::Range<usize> {
+    pub fn hosts(&self) -> Range<usize> {
         0..self.cluster.hosts().len()
     }
 

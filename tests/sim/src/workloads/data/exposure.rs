@@ -73,6 +73,7 @@ impl Operator<'_> {
             let live = files::read(&self.world.site.locate_volume(&node, &volume.name));
             let surely_taken =
                 Timestamp(point.taken_at.0 - self.world.site.largest_skew().as_millis() as u64);
+            let surely_taken = self.world.site.undo_leaps(surely_taken);
             let last = live
                 .into_iter()
                 .rfind(|write| self.world.ledger.writes.is_older(*write, surely_taken));
