@@ -44,6 +44,10 @@ impl Invariant for Cron {
         }
         // A deployment that is deleted and applied again counts as a new one.
         self.decided.retain(|(deployment, _), _| step.after.deployment(deployment).is_some());
+        if step.after.deployments().all(|row| row.name.as_str() != Deployment::Timed.name()) {
+            self.started.clear();
+        }
+
         let mut replicas: BTreeMap<_, u32> = BTreeMap::new();
         for replica in step.after.replicas().filter(|r| r.intent == Intent::Run) {
             let Some(time) = replica.tick else { continue };
