@@ -6,7 +6,7 @@ use jaco_client::{DeploymentRestoreOptions, Error};
 use jaco_model::model::{DeploymentName, DrillStage, VolumeTransfer};
 
 use super::operator::{Attempt, Checked, Operator};
-use crate::{invariants::Violation, ledger::files::Write};
+use crate::{invariants::Violation, ledger::files::Write, workloads::reports};
 
 /// Returns the last write that each volume of a restore gets, if the ledger can tell.
 fn list_installs(restore: &VolumeTransfer) -> BTreeMap<String, Option<Write>> {
@@ -55,7 +55,19 @@ impl Operator<'_> {
     /// Starts drills. They may fail, but the ledger holds meanwhile, whatever else happens.
     pub(super) async fn drill(&mut self) -> Checked {
         self.note(format_args!("drill"));
-        let started = self.world.site.client().start_drills(&[]).await;
+        // An empty list means all deployments. But the workload of reports knows every incident of
+        // its own, and a failed drill would be another one.
+        let state = self.world.site.state();
+        let mut names = Vec::new();
+        if state.deployments().any(|row| row.name.as_str() == reports::project::DEPLOYMENT) {
+            let all = state.deployments().map(|row| row.name.clone());
+            names.extend(all.filter(|name| self.is_own(name)));
+            if names.is_empty() {
+                return Ok(Attempt::Skipped);
+            }
+        }
+
+        let started = self.world.site.client().start_drills(&names).await;
         if self.accept(started).is_some() && self.world.fault_count == 0 {
             let has_ended = |drill: &jaco_model::model::Drill| drill.stage == DrillStage::Ended;
             self.wait_until(|world| world.site.state().drills().all(has_ended)).await?;

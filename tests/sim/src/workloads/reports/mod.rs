@@ -8,7 +8,7 @@ mod application;
 mod incident;
 mod judge;
 mod operator;
-mod project;
+pub(super) mod project;
 
 use std::{collections::BTreeSet, fmt, time::Duration};
 

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::application::{DOMAIN, RELEASE};
 
 pub(super) const MISTYPED_IMAGE: &str = "shop:latset";
-pub(super) const DEPLOYMENT: &str = "market";
+pub(crate) const DEPLOYMENT: &str = "market";
 pub(super) const NEIGHBOUR: &str = "news";
 
 /// A version of `web`.
