@@ -201,7 +201,7 @@ fn every_command_is_accepted_in_a_stored_log() {
 #[test]
 #[ignore = "writes the results of this version into the file that JACO_RECORD_LOGS names"]
 fn record_results() {
-    let Ok(file) = std::env::var("JACO_RECORD_LOGS") else { return };
+    let file = std::env::var("JACO_RECORD_LOGS").expect("JACO_RECORD_LOGS names the file");
 
     let mut bytes = Vec::new();
     for mut log in read_logs(&file) {
