@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use jaco_client::{DeploymentRestoreOptions, Error};
 use jaco_model::model::{DeploymentName, DrillStage, VolumeTransfer};
+use jaco_state::scheduler::drills::list_drillable;
 
 use super::operator::{Attempt, Checked, Operator};
 use crate::{invariants::Violation, ledger::files::Write, workloads::reports};
@@ -58,10 +59,10 @@ impl Operator<'_> {
         // An empty list means all deployments. But the workload of reports knows every incident of
         // its own, and a failed drill would be another one.
         let state = self.world.site.state();
+        let is_judged = |name: &DeploymentName| name.as_str() == reports::project::DEPLOYMENT;
         let mut names = Vec::new();
-        if state.deployments().any(|row| row.name.as_str() == reports::project::DEPLOYMENT) {
-            let all = state.deployments().map(|row| row.name.clone());
-            names.extend(all.filter(|name| self.is_own(name)));
+        if state.deployments().any(|row| is_judged(&row.name)) {
+            names.extend(list_drillable(&state).filter(|name| !is_judged(name)).cloned());
             if names.is_empty() {
                 return Ok(Attempt::Skipped);
             }
