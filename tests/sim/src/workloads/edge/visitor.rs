@@ -26,6 +26,8 @@ struct VisitorState {
     calm_since: Option<Instant>,
     /// The epoch of the last assignment.
     epoch: Option<u64>,
+    /// True if several hosts had the address at the last look.
+    is_shared: bool,
     /// Hosts that had the address together, although they had time to give way.
     rivals: Option<Vec<usize>>,
 }
@@ -39,15 +41,17 @@ impl VisitorState {
             return;
         }
 
-        // A drain hands the address over without a fault. The next holder takes it first.
+        // A drain hands the address over without a fault. The next holder takes it first. An
+        // assignment that changes meanwhile gains no time.
+        let holders = site.outside.lan.list_holders(FLOATING_ADDRESS);
+        let was_shared = std::mem::replace(&mut self.is_shared, holders.len() > 1);
         let epoch = site.state().edge().assignment.map(|assignment| assignment.epoch);
-        if std::mem::replace(&mut self.epoch, epoch) != epoch {
+        if std::mem::replace(&mut self.epoch, epoch) != epoch && !was_shared {
             self.calm_since = None;
         }
 
-        let holders = site.outside.lan.list_holders(FLOATING_ADDRESS);
         let calm_time = self.calm_since.get_or_insert_with(Instant::now).elapsed();
-        if holders.len() > 1 && calm_time >= YIELD_TIME {
+        if self.is_shared && calm_time >= YIELD_TIME {
             self.rivals = Some(holders);
         }
     }
