@@ -222,10 +222,9 @@ impl SourceView<'_> {
         }
 
         let needs_to_write = |replica: &Replica| {
-            let service = state.service_of_replica(replica).filter(|_| replica.tick.is_none());
-            let has_ended =
-                service.map_or(replica.has_ended(), |planned| planned.schedule.has_ended(replica));
-            replica.intent == Intent::Run && !has_ended && state.writes_to(replica, &copy.volumes)
+            replica.intent == Intent::Run
+                && !state.has_ended_for_good(replica)
+                && state.writes_to(replica, &copy.volumes)
         };
         // Without failover, services stay on a failed disk, from which they may still read.
         let leaves_disk = state.has_failed_disk(own) && copy.standby.fence_delay.is_some();

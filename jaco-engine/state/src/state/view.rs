@@ -213,6 +213,12 @@ impl State {
         self.active_service(&replica.id.deployment, &replica.id.service)
             .is_some_and(|s| s.container == replica.container && s.epoch == replica.epoch)
     }
+    /// Returns whether only an operator starts a replica again. A node goes on restarting a failed
+    /// replica whose policy has no limit, also while it is cut off.
+    pub(crate) fn has_ended_for_good(&self, replica: &Replica) -> bool {
+        let service = self.service_of_replica(replica);
+        service.map_or(replica.has_ended(), |planned| planned.schedule.has_ended(replica))
+    }
     /// Returns the service definition that applies to a replica: the active revision's if the
     /// replica is current, otherwise its own revision's while it exists. A task has its own.
     #[must_use]

@@ -28,8 +28,7 @@ pub(super) fn why_lost(state: &State, replica: &Replica) -> Option<String> {
     if replica.intent == Intent::Remove {
         return Some(format!("{loss}; it is stopped when {} is back", node.name));
     }
-    let service = state.service_of_replica(replica);
-    if service.map_or(replica.has_ended(), |s| s.schedule.has_ended(replica)) {
+    if state.has_ended_for_good(replica) {
         return None;
     }
     Some(match describe_fate(state, replica, node) {

@@ -10,7 +10,7 @@ mod selection;
 mod tests;
 mod verdict;
 
-pub use safety_points::SafetyScope;
+pub use safety_points::{SafetyScope, Stranding};
 pub use schedule::{EffectiveRules, UpdateWindow, find_due_window, find_obstacle, is_check_due};
 pub use selection::{Exclusion, UpdateSelection, describe_images};
 pub use verdict::{TagResponse, judge_tag};

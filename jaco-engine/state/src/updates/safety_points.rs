@@ -27,6 +27,15 @@ pub struct SafetyScope {
     pub excepted: BTreeSet<String>,
 }
 
+/// The reason why a rollback with data cannot wait for a container of the undone version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Stranding {
+    /// Nothing can stop it.
+    NodeDown,
+    /// Its replica may stay in place, and the log of 0.1.3 cannot say that the container is gone.
+    UpgradeUnfinished,
+}
+
 impl State {
     /// Lists the volumes and host paths to which a service writes, including anonymous volumes.
     pub fn list_written_data<'a>(
@@ -204,23 +213,33 @@ impl State {
         replicas.find(|replica| self.may_run_undone_version(replica) && can_answer(replica))
     }
 
-    /// Lists the replicas that may run a version that differs from a safety point's, and that
-    /// nothing can stop because their nodes are down.
-    pub fn list_stranded_replicas<'a>(
-        &'a self,
-        name: &'a DeploymentName,
+    /// Returns why a rollback to a safety point could not wait for a replica that may run another
+    /// version.
+    pub fn find_stranding(
+        &self,
+        replica: &Replica,
         point: &StoredSafetyPoint,
-    ) -> Vec<&'a Replica> {
-        let saved = self.stored_revision(name, point.revision);
-        let may_differ = |replica: &Replica| {
-            let planned = saved.and_then(|saved| saved.services.get(&replica.id.service));
-            // Until a generation has its own container, the previous one may still run.
-            replica.observed.container.is_none()
-                || planned.is_none_or(|planned| planned.container != replica.container)
-        };
-        let replicas = self.replicas_of(name).map(|replica| &**replica);
-        let stranded = replicas.filter(|replica| is_cut_off(self, replica.node));
-        stranded.filter(|replica| !replica.has_ended() && may_differ(replica)).collect()
+    ) -> Option<Stranding> {
+        let saved = self.stored_revision(&replica.id.deployment, point.revision);
+        let planned = saved.and_then(|saved| saved.services.get(&replica.id.service));
+        // Until a generation has its own container, the previous one may still run.
+        let may_differ = replica.observed.container.is_none()
+            || planned.is_none_or(|planned| planned.container != replica.container);
+        if !may_differ || self.has_ended_for_good(replica) {
+            return None;
+        }
+        if is_cut_off(self, replica.node) {
+            return Some(Stranding::NodeDown);
+        }
+
+        // Any other replica may stay in place, if only because it fails in the last moment.
+        let is_removed = replica.intent == Intent::Remove || replica.tick.is_some();
+        // The transfer of a volume stops its containers itself.
+        let is_stopped = point.volumes().any(|volume| self.mounts_volume(replica, &volume.name));
+        // Nothing has started since the first attempt of a rollback, which has passed this check.
+        let is_held = self.updates(&replica.id.deployment).rollback.is_some();
+        let is_awaited = is_removed || is_stopped || is_held || self.follows(Rules::V0_1_4);
+        (!is_awaited).then_some(Stranding::UpgradeUnfinished)
     }
 
     /// Returns the pending safety point for which a transfer makes a copy.

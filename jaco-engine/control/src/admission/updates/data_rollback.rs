@@ -14,6 +14,7 @@ use jaco_state::{
         TransferOperation,
     },
     summary::updates::describe_safety_point,
+    updates::Stranding,
 };
 
 use crate::admission::{TransferPlanner, deploy::check_changeable, permit_volumes};
@@ -111,28 +112,40 @@ pub(crate) fn plan_data_rollback(
     Ok(plan)
 }
 
-/// Finds the nodes on which the undone version cannot be stopped. When such a node returns, its
-/// containers reach the restored database before they are stopped.
+/// Finds the containers of the undone version for which the rollback could not wait. They may reach
+/// the restored database before they are stopped.
 fn find_stranded_clients(
     state: &State,
     name: &DeploymentName,
     point: &StoredSafetyPoint,
 ) -> Vec<Diagnostic> {
-    let mut by_node = BTreeMap::<NodeName, Vec<_>>::new();
-    for replica in state.list_stranded_replicas(name, point) {
-        by_node.entry(state.node_name(replica.node)).or_default().push(&replica.id);
+    let mut stranded = BTreeMap::<(Stranding, NodeName), Vec<_>>::new();
+    for replica in state.replicas_of(name) {
+        if let Some(cause) = state.find_stranding(replica, point) {
+            stranded.entry((cause, state.node_name(replica.node))).or_default().push(&replica.id);
+        }
     }
 
-    let describe = |(node, replicas)| {
+    let describe = |((cause, node), replicas)| {
         let replicas = units::join(replicas);
-        let message = format!(
-            "{node} is down, so {replicas} may still run the undone version there, and write to \
-             the restored data"
-        );
-        let hint = format!("wait until {node} is back, or make sure that nothing runs on its host");
-        Hazard::VolumeInUse.to_warning(message, hint)
+        match cause {
+            Stranding::NodeDown => Hazard::VolumeInUse.to_warning(
+                format!(
+                    "{node} is down, so {replicas} may still run the undone version there, and \
+                     write to the restored data"
+                ),
+                format!("wait until {node} is back, or make sure that nothing runs on its host"),
+            ),
+            Stranding::UpgradeUnfinished => Hazard::VolumeInUse.to_warning(
+                format!(
+                    "during an upgrade from 0.1.3, the rollback cannot wait for {replicas} to stop \
+                     on {node}, so the undone version may write to the restored data"
+                ),
+                format!("run `jaco stop {name}` first, or finish the upgrade"),
+            ),
+        }
     };
-    by_node.into_iter().map(describe).collect()
+    stranded.into_iter().map(describe).collect()
 }
 
 /// Plans to rename a copy into volumes, or to send it to the node to which they have moved since.

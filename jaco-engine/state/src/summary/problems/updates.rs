@@ -1,16 +1,16 @@
 //! Finds the problems of image updates: images that are not installed, and data that is not back.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use jaco_model::model::{
-    ImageUpdate, ImageUpdateState, OperatorAction, ProblemKind, ProblemSubject, Remedy,
+    ImageUpdate, ImageUpdateState, OperatorAction, ProblemKind, ProblemSubject, Remedy, Replica,
     ServiceName, UpdatePolicy,
 };
 
 use super::{Symptom, rollouts::SUSPICION_TIME, services::DeploymentCheck};
 use crate::{
     state::TagVerdict,
-    updates::{EffectiveRules, Exclusion, UpdateSelection, describe_images},
+    updates::{EffectiveRules, Exclusion, Stranding, UpdateSelection, describe_images},
 };
 
 /// The time for which checks must keep failing to be a problem. It covers one retry.
@@ -111,6 +111,16 @@ impl DeploymentCheck<'_> {
         let deployment = self.row.name.clone();
         let point = self.state.find_safety_point(&deployment, None)?;
         point.volumes().next()?;
+
+        let is_stranded = |replica: &Arc<Replica>| {
+            self.state.find_stranding(replica, point) == Some(Stranding::UpgradeUnfinished)
+        };
+        if self.state.replicas_of(&deployment).any(is_stranded) {
+            let effect = format!(
+                "during the upgrade, lets `jaco rollback {deployment} --with-data` restore the data"
+            );
+            return Some(Remedy::new(OperatorAction::Stop { deployment }, effect));
+        }
 
         let effect = format!(
             "restores revision {} with its data, and sets the later writes aside",

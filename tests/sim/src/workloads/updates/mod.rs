@@ -9,7 +9,7 @@ use std::{rc::Rc, time::Duration};
 
 use async_trait::async_trait;
 use jaco_client::{DataRollbackOptions, MoveOptions, UpdateOptions, VolumeBackupOptions};
-use jaco_model::model::{ClusterProblem, OperatorAction};
+use jaco_model::model::{ClusterProblem, Hazard, OperatorAction};
 use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 use serde_json::json;
 
@@ -104,20 +104,28 @@ impl UpdateWorkload {
         self.require(world, has_started, "an update starts")
     }
 
-    async fn follow_advice(&self, world: &mut World) -> Checked {
+    /// Rolls back with data. Returns false if that has to wait for the end of the upgrade.
+    async fn follow_advice(&self, world: &mut World) -> Checked<bool> {
         let problems = self.list_problems(world).await;
         let titles = Vec::from_iter(problems.iter().map(|problem| &problem.title));
         world.note(format_args!("roll back, because {titles:?}"));
         let mut remedies = problems.iter().flat_map(|problem| &problem.remedies);
-        let is_advised =
-            remedies.any(|remedy| matches!(remedy.action, OperatorAction::RollbackWithData { .. }));
+        let is_advised = remedies.any(|remedy| match remedy.action {
+            OperatorAction::RollbackWithData { .. } => true,
+            OperatorAction::Stop { .. } => remedy.effect.contains("--with-data"),
+            _ => false,
+        });
         self.require(world, is_advised, "the operator is advised to restore the data")?;
 
         world.ledger.writes.open(select_volumes(DEPLOYMENT));
         let options = DataRollbackOptions::new();
         let result = world.site.client().rollback_with_data(&self.shop.name, &options).await;
+        let needs_upgrade = result.as_ref().is_err_and(|error| {
+            error.hazards() == [Hazard::VolumeInUse] && error.to_string().contains("an upgrade")
+        });
         let is_accepted = world.accept(result).is_some();
-        self.require(world, is_accepted, "the advice is accepted")
+        self.require(world, is_accepted || needs_upgrade, "the advice is accepted")?;
+        Ok(is_accepted)
     }
 
     /// Checks the outcome of an update that needs no further rollback.
@@ -194,9 +202,13 @@ impl UpdateWorkload {
 impl Workload for UpdateWorkload {
     /// Starts an update, or undoes the last one if it has done harm.
     async fn start_work(&mut self, world: &mut World) -> Checked {
-        let Some(update) = &mut self.update else { return self.start_update(world).await };
-        update.is_rolled_back = true;
-        self.follow_advice(world).await
+        let Some(update) = self.update.take() else { return self.start_update(world).await };
+        let is_rolled_back = self.follow_advice(world).await?;
+        if !is_rolled_back {
+            world.site.upgrade.hurry();
+        }
+        self.update = Some(OpenUpdate { is_rolled_back, ..update });
+        Ok(())
     }
 
     fn find_host(&self, world: &World) -> Option<usize> {
@@ -247,6 +259,8 @@ impl Workload for UpdateWorkload {
 
     async fn finish(&mut self, world: &mut World) -> Checked {
         if self.update.is_some() {
+            // No later round would repeat a rollback that has to wait for the upgrade.
+            world.finish_upgrade().await?;
             self.start_work(world).await?;
             self.check(world).await?;
         }

@@ -2,25 +2,15 @@
 
 use jaco_client::{CloneOptions, MoveOptions, UndeleteOptions};
 use jaco_model::model::ReplicaState;
-use jaco_state::state::Rules;
 
 use super::*;
 
 impl Shop {
     async fn with_rows_of_last_release() -> Self {
-        let held = UpgradePlan::Held { seed: 1, deadline: DAY };
-        let shop = Self::start_with_plan(SitePlan::new(1, held)).await;
+        let shop = Self::start_held().await;
         shop.apply(&database(&["data"]), &json!({})).await;
         shop.write("shop/data", "rows");
         shop
-    }
-
-    async fn finish_upgrade(&self) {
-        for at in self.site.hosts() {
-            self.site.cluster.client(at).finish_upgrade(&host_name(at)).await.unwrap();
-        }
-        self.wait_until("the upgrade", |state| state.follows(Rules::V0_1_4)).await;
-        self.settle().await;
     }
 
     async fn scale(&self, service: &str, count: u32) -> Result<(), Error> {

@@ -41,7 +41,10 @@ use jaco_sim::{
     site::{ClusterBackup, Site, SitePlan},
     upgrade::UpgradePlan,
 };
-use jaco_state::{assignment::waiting_on, state::State};
+use jaco_state::{
+    assignment::waiting_on,
+    state::{Rules, State},
+};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -110,6 +113,20 @@ impl Shop {
 
     async fn start_with_seed(seed: u64) -> Self {
         Self::start_with_plan(SitePlan::new(seed, UpgradePlan::Finished)).await
+    }
+
+    /// Starts hosts that are held at the last release.
+    async fn start_held() -> Self {
+        let held = UpgradePlan::Held { seed: 1, deadline: DAY };
+        Self::start_with_plan(SitePlan::new(1, held)).await
+    }
+
+    async fn finish_upgrade(&self) {
+        for at in self.site.hosts() {
+            self.site.cluster.client(at).finish_upgrade(&host_name(at)).await.unwrap();
+        }
+        self.wait_until("the upgrade", |state| state.follows(Rules::V0_1_4)).await;
+        self.settle().await;
     }
 
     async fn start_with_plan(plan: SitePlan) -> Self {

@@ -8,18 +8,23 @@ use super::*;
 
 impl Shop {
     /// Starts a database on `b`, whose data the second version of `web` on `c` has ruined.
-    async fn with_ruinous_client(mut web: Value) -> Self {
+    async fn with_ruinous_client(web: Value) -> Self {
+        let shop = Self::start().await;
+        shop.run_ruinous_client(web).await;
+        shop
+    }
+
+    async fn run_ruinous_client(&self, mut web: Value) {
         let mut compose = pinned(database_of(&["data"]), "b");
         web["image"] = json!("app:1");
         web["deploy"] = json!({"placement": {"constraints": ["node.hostname == c"]}});
         compose["services"]["web"] = web;
-        let shop = Self::with(&compose, &json!({})).await;
-        shop.write(DATA, "rows");
+        self.apply(&compose, &json!({})).await;
+        self.write(DATA, "rows");
 
         compose["services"]["web"]["image"] = json!("app:2");
-        shop.apply_saved(&compose).await;
-        shop.write(DATA, "ruins");
-        shop
+        self.apply_saved(&compose).await;
+        self.write(DATA, "ruins");
     }
 
     fn client_engine(&self) -> &FakeRuntime {
@@ -30,6 +35,20 @@ impl Shop {
     async fn cordon_client(&self) {
         let node = "c".parse().unwrap();
         self.client().set_availability(&node, Availability::Cordoned, false).await.unwrap();
+    }
+
+    /// Ends the containers of `web` until its replica counts as failed. Its node still restarts it.
+    async fn crash_client(&self) {
+        let engine = self.client_engine();
+        self.wait_until("a crash loop", |state| {
+            let mut running = engine.containers();
+            running.retain(|container| container.status == ContainerStatus::Running);
+            for web in running.iter().filter(|container| container.name.contains("web")) {
+                engine.exit(&web.id, 1);
+            }
+            state.replicas().any(|replica| replica.observed.state == ReplicaState::Failed)
+        })
+        .await;
     }
 
     async fn begin_data_rollback(&self) {
@@ -96,18 +115,9 @@ async fn restored_data_waits_for_a_client_whose_engine_does_not_answer() {
 #[tokio::test(start_paused = true)]
 async fn restored_data_waits_for_a_client_that_has_been_crashing() {
     let shop = Shop::with_ruinous_client(json!({})).await;
-    let engine = shop.client_engine();
-    shop.wait_until("a crash loop", |state| {
-        let mut running = engine.containers();
-        running.retain(|container| container.status == ContainerStatus::Running);
-        for web in running.iter().filter(|container| container.name.contains("web")) {
-            engine.exit(&web.id, 1);
-        }
-        state.replicas().any(|replica| replica.observed.state == ReplicaState::Failed)
-    })
-    .await;
+    shop.crash_client().await;
 
-    engine.delay(Op::Remove, Duration::from_secs(1));
+    shop.client_engine().delay(Op::Remove, Duration::from_secs(1));
     shop.roll_back_without_engine().await;
 }
 
@@ -156,6 +166,62 @@ async fn a_rollback_asks_while_the_undone_version_is_on_a_node_that_is_down() {
         shop.wait_for_rollback().await;
         assert_eq!(shop.read(DATA), "rows");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_during_an_upgrade_asks_about_a_client_that_it_cannot_wait_for() {
+    for is_stopped in [false, true] {
+        let shop = Shop::start_held().await;
+        shop.run_ruinous_client(json!({})).await;
+        shop.crash_client().await;
+
+        let options = DataRollbackOptions::new();
+        let refused = shop.client().rollback_with_data(&name("shop"), &options).await;
+        assert_asks(refused, Hazard::VolumeInUse, "cannot wait for shop.web.2 to stop on c");
+        assert_eq!(shop.read(DATA), "ruins");
+
+        let problems = shop.client().problems().await.unwrap();
+        let mut remedies = problems.iter().flat_map(|problem| &problem.remedies);
+        let stop = remedies.find(|remedy| remedy.command == "jaco stop shop").unwrap();
+        assert!(stop.effect.contains("`jaco rollback shop --with-data`"), "{stop:?}");
+
+        if is_stopped {
+            shop.client().stop(&name("shop")).await.unwrap();
+            shop.wait_until("the stop", |state| state.replicas().next().is_none()).await;
+        } else {
+            shop.finish_upgrade().await;
+        }
+        shop.begin_data_rollback().await;
+        shop.wait_for_rollback().await;
+        shop.client().start(&name("shop")).await.unwrap();
+        shop.settle().await;
+        assert_eq!(shop.read(DATA), "rows");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_during_an_upgrade_does_not_ask_about_the_writer_of_the_data() {
+    let compose = pinned(database_of(&["data"]), "b");
+    let shop = Shop::start_held().await;
+    shop.apply(&compose, &json!({})).await;
+    shop.write(DATA, "rows");
+    shop.apply_saved(&with_image(compose, "acme/postgres:16")).await;
+    shop.write(DATA, "ruins");
+
+    shop.begin_data_rollback().await;
+    shop.wait_for_rollback().await;
+    assert_eq!(shop.read(DATA), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_asks_about_a_crashing_client_on_a_node_that_is_down() {
+    let mut shop = Shop::with_ruinous_client(json!({})).await;
+    shop.crash_client().await;
+    shop.lose(&"c".parse().unwrap()).await;
+
+    let options = DataRollbackOptions::new();
+    let refused = shop.client().rollback_with_data(&name("shop"), &options).await;
+    assert_asks(refused, Hazard::VolumeInUse, "c is down, so shop.web.2 may still run");
 }
 
 #[tokio::test(start_paused = true)]
