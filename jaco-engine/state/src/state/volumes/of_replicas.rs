@@ -84,7 +84,7 @@ impl State {
     }
 
     /// Returns a volume of a sidecar's definition that is on another node than its main replica.
-    pub(crate) fn find_volume_away_from<'a>(
+    pub fn find_volume_away_from<'a>(
         &self,
         main: &Replica,
         sidecar: &'a ServiceDefinition,

@@ -163,3 +163,23 @@ async fn a_new_sidecar_waits_for_its_data_while_its_main_service_cannot_move() {
         assert!(!shop.site.locate_host(2).join("jaco_shop_data").exists());
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_new_sidecar_with_distant_data_is_refused_during_an_upgrade() {
+    let mut compose = pinned(database(&["data"]), "b");
+    let on_c = json!({"placement": {"constraints": ["node.hostname == c"]}});
+    compose["services"]["web"] = json!({"image": "app:1", "deploy": on_c});
+    let shop = Shop::start_held().await;
+    shop.apply(&compose, &json!({})).await;
+    shop.write("shop/data", "rows");
+
+    compose["services"]["web"]["deploy"] = json!({});
+    compose["services"]["reader"] =
+        json!({"image": "app:1", "network_mode": "service:web", "volumes": ["data:/in:ro"]});
+    let refused = shop.try_apply("shop", &compose, &json!({}), &[]).await;
+    assert_asks(refused, Hazard::VolumeDetached, "reader would start empty on c");
+
+    shop.finish_upgrade().await;
+    shop.apply(&compose, &json!({})).await;
+    assert_eq!(shop.read("shop/in"), "rows");
+}

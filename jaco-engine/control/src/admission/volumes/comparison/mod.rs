@@ -8,6 +8,7 @@ mod images;
 mod project;
 mod protection;
 mod sharing;
+mod sidecars;
 mod successors;
 mod tables;
 
@@ -150,6 +151,9 @@ impl<'a> Comparison<'a> {
             findings.extend(self.find_passed_over_data());
             findings.extend(self.find_misplaced_tables());
             findings.extend(self.find_unfit_images());
+        }
+        if self.cause != RevisionCause::Task {
+            findings.extend(self.find_distant_sidecars());
         }
         // Only an apply sets the rules of volumes. A rollback merely strengthens them.
         if self.cause == RevisionCause::Apply {
