@@ -114,6 +114,8 @@ pub(super) fn judge(record: &VolumeRecord, storage: Storage, facts: Circumstance
         {
             Verdict::Adopt(mark)
         }
+        // A move gives the volume that it leaves in place a lineage of its own.
+        Storage::Marked(mark) if record.spare => Verdict::Adopt(mark),
         Storage::Marked(_) => missing,
     }
 }

@@ -7,9 +7,12 @@ use std::{
     time::Duration,
 };
 
-use jaco_model::model::CopyId;
+use jaco_model::model::{CopyId, Lineage};
 use jaco_runtime::container::RuntimeError;
-use jaco_state::{command::role_of_replaced, state::Transfer};
+use jaco_state::{
+    command::role_of_replaced,
+    state::{Rules, State, Transfer, VolumeRecord},
+};
 use jaco_volumes::Mirror;
 use tokio::time::{sleep, timeout};
 
@@ -18,12 +21,23 @@ use super::{
     description::Arrival,
     error::TransferError,
     files::FileWorker,
+    mark_file::Mark,
     store::{locate_data_in_copy, proves_absence},
     writers::STOP_POLL_INTERVAL,
 };
 
 /// The time in which the agent removes the containers of ended jobs and runs.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Returns whether a spare has the mark of the data in use. Version 0.1.3 expects it to keep that.
+fn is_twin(state: &State, record: &VolumeRecord) -> bool {
+    let has_same_lineage = |used: &VolumeRecord| used.data_lineage().id == record.data_lineage().id;
+    record.spare
+        && record.is_marked
+        && record.has_data()
+        && state.used_volume(&record.volume.name).is_some_and(has_same_lineage)
+        && state.follows(Rules::V0_1_4)
+}
 
 impl NodeTransfers {
     /// Moves the data of a transfer's volumes into a copy with the id of the transfer.
@@ -37,8 +51,16 @@ impl NodeTransfers {
         }
 
         for volume in &transfer.volumes {
-            let record = state.volume_record(&volume.name, self.membership.id);
-            let Some(record) = record.filter(|record| record.may_retire()) else { continue };
+            let Some(record) = state.volume_record(&volume.name, self.membership.id) else {
+                continue;
+            };
+            if !record.may_retire() {
+                if is_twin(&state, record) {
+                    self.begin_own_lineage(transfer, record).await?;
+                }
+                continue;
+            }
+
             let name = record.location();
             let Some(directory) = self.find_retiring_directory(transfer, &name).await? else {
                 continue;
@@ -50,6 +72,26 @@ impl NodeTransfers {
             self.remove_emptied_volume(&name).await;
         }
         Ok(())
+    }
+
+    /// Marks a volume that stays in place as other data than the volume that has moved. It would
+    /// otherwise pass for that data after a loss, and their backups would count for each other.
+    async fn begin_own_lineage(
+        &self,
+        transfer: &Transfer,
+        record: &VolumeRecord,
+    ) -> Result<(), TransferError> {
+        let name = record.location();
+        // This works on a full disk too.
+        self.remove_mark(&name).await?;
+
+        let volume = self.find_volume(&name).await?;
+        let Some(file) = volume.and_then(|volume| volume.lineage_file) else { return Ok(()) };
+        let seed = format!("left by {} {name}", transfer.id);
+        let lineage = Lineage::new(&seed, self.api.clock.now(), record.data_lineage().creator);
+        Mark { lineage, history: None }
+            .write(&file)
+            .map_err(|error| TransferError::from_copy(&self.api.node, error.into()))
     }
 
     /// Moves the directory of a volume into a copy, and leaves the volume empty and unmarked.

@@ -69,3 +69,64 @@ async fn an_external_volume_that_was_left_gets_a_safety_point() {
     assert!(shop.has_build("good"));
     assert_eq!(shop.read(DATA), "rows");
 }
+
+impl Shop {
+    /// Moves an external volume from `b` to `c`, and writes to it there.
+    async fn leave_external_volume(&self) {
+        self.client().set_setting("volume_backup_target", self.site.locate_share()).await.unwrap();
+        let options = MoveOptions::new().with_target_node(host_name(2));
+        self.finish(self.volume(DATA).start_move(&options).await).await;
+        self.write(DATA, "newer rows");
+    }
+
+    async fn adopt_on(&self, host: usize) {
+        self.client().adopt_volumes(&[DATA], &host_name(host)).await.unwrap();
+        self.settle().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_volume_that_a_move_has_left_does_not_pass_for_lost_data() {
+    let (mut shop, _) = Shop::with_external_rows("acme/postgres:15").await;
+    shop.leave_external_volume().await;
+    shop.back_up(DATA).await;
+    shop.lose(&host_name(2)).await;
+    shop.give_up(&host_name(2)).await;
+
+    shop.give_up(&host_name(1)).await;
+    sleep(Duration::from_secs(10)).await;
+    shop.site.join(1).await.unwrap();
+    sleep(Duration::from_mins(1)).await;
+    assert!(shop.site.state().replicas().all(|replica| !replica.is_running()));
+
+    shop.restore(DATA).await;
+    assert_eq!(shop.read(DATA), "newer rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_of_the_volume_that_a_move_has_left_does_not_protect_the_moved_data() {
+    let (shop, _) = Shop::with_external_rows("acme/postgres:15").await;
+    shop.leave_external_volume().await;
+    shop.adopt_on(1).await;
+    assert_eq!(shop.read(DATA), "rows");
+    shop.back_up(DATA).await;
+
+    shop.adopt_on(2).await;
+
+    assert_eq!(shop.read(DATA), "newer rows");
+    let exposure = shop.client().exposure().await.unwrap().volumes.remove(0);
+    assert_eq!(exposure.if_node_lost.recovery_point(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restored_cluster_does_not_start_on_the_volume_that_a_move_has_left() {
+    let (mut shop, _) = Shop::with_external_rows("acme/postgres:15").await;
+    let backup = shop.site.back_up_cluster().unwrap();
+    shop.leave_external_volume().await;
+
+    shop.restore_cluster(backup, &[]).await;
+    shop.wait_for_reason("has changed since the backup").await;
+
+    shop.adopt_on(2).await;
+    assert_eq!(shop.read(DATA), "newer rows");
+}
