@@ -171,6 +171,10 @@ impl Truth {
             (None | Some(Defect::Errors), Health::Unhealthy) => {
                 engine.set_health(id, Health::Healthy)
             }
+            // The engine no longer runs a check whose result has been set, even after a restart.
+            (_, Health::None) if container.service == "web" => {
+                engine.set_health(id, Health::Healthy)
+            }
             _ => engine,
         };
     }
