@@ -52,6 +52,17 @@ impl AtBackup {
         let planned = self.state.volume(&token.storage.as_str().into());
         planned.is_some_and(|volume| self.state.node_name(volume.node).as_str() != token.host)
     }
+
+    /// Returns whether the service of an anonymous volume had no replica yet. The restored cluster
+    /// places it without an apply, and cannot know that it has run since.
+    fn has_yet_to_place(&self, name: DataName) -> bool {
+        let (Some(owner), Some(service)) = (name.owner, name.service) else { return false };
+        let deployment = named(owner.name());
+        let service = named(service);
+        name.source == DataSource::Anonymous
+            && self.state.active_service(&deployment, &service).is_some()
+            && self.state.replicas_of_service(&deployment, &service).next().is_none()
+    }
 }
 
 #[derive(Clone)]
@@ -210,6 +221,7 @@ impl Tokens {
                     token.is_directory()
                         || world.has_vanished(token)
                         || at_backup.places_elsewhere(token)
+                        || at_backup.has_yet_to_place(*name)
                         || (name.source == DataSource::Anonymous && at_backup.lists(token))
                 }
             };
