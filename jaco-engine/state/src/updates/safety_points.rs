@@ -201,16 +201,21 @@ impl State {
     }
 
     /// Returns a replica for which a rollback with data waits. It could migrate the restored
-    /// database, also while its engine does not answer.
+    /// database, also while its node does not answer.
     pub(crate) fn find_undone_replica<'a>(
         &'a self,
         name: &'a DeploymentName,
     ) -> Option<&'a Replica> {
-        let can_answer = |replica: &Replica| {
-            self.node(replica.node).is_some_and(|node| node.condition != NodeCondition::Down)
+        // The operator has answered only for the nodes that were down when the rollback began.
+        let restored = self.stored_revision(name, self.updates(name).restored_as);
+        let began_at = restored.map(|revision| revision.at);
+        let is_awaited = |replica: &Replica| {
+            self.node(replica.node).is_some_and(|node| {
+                node.condition != NodeCondition::Down || Some(node.condition_since) > began_at
+            })
         };
         let mut replicas = self.replicas_of(name).map(|replica| &**replica);
-        replicas.find(|replica| self.may_run_undone_version(replica) && can_answer(replica))
+        replicas.find(|replica| self.may_run_undone_version(replica) && is_awaited(replica))
     }
 
     /// Returns why a rollback to a safety point could not wait for a replica that may run another

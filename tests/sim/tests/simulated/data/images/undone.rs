@@ -225,6 +225,28 @@ async fn a_rollback_asks_about_a_crashing_client_on_a_node_that_is_down() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_rollback_waits_for_a_node_that_goes_down_until_it_is_removed() {
+    for is_cordoned in [false, true] {
+        let mut shop = Shop::with_ruinous_client(json!({"stop_grace_period": "2m"})).await;
+        if is_cordoned {
+            shop.cordon_client().await;
+        }
+        shop.client_engine().delay(Op::Stop, Duration::from_secs(90));
+        shop.begin_data_rollback().await;
+
+        shop.lose(&host_name(2)).await;
+        sleep(Duration::from_mins(2)).await;
+        let activity = shop.read_activity().await;
+        assert_eq!(activity, "the rollback waits for shop.web.2 to stop on c");
+
+        shop.give_up(&host_name(2)).await;
+        shop.wait_for_rollback().await;
+        shop.wait_until("the database", |state| state.replicas().any(|own| own.is_running())).await;
+        assert_eq!(shop.read(DATA), "rows");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_rollback_does_not_ask_about_an_unchanged_service_on_a_node_that_is_down() {
     let mut compose = pinned(database_of(&["data"]), "b");
     let on_c = json!({"placement": {"constraints": ["node.hostname == c"]}});
