@@ -49,7 +49,9 @@ impl BackupRetention {
             (self.monthly, "%Y %m"),
             (self.yearly, "%Y"),
         ];
-        let mut kept: Vec<_> = series.iter().copied().take(self.last as usize).collect();
+        // A node that cannot report a backup stores it again, which must not displace older ones.
+        let instants = series.chunk_by(|a, b| a.taken_at == b.taken_at);
+        let mut kept = Vec::from_iter(instants.take(self.last as usize).flatten().copied());
         for (count, period) in periods {
             let mut newest = series.to_vec();
             newest.dedup_by_key(|backup| {
@@ -208,6 +210,15 @@ mod tests {
             ),
             "30 58 68 69"
         );
+    }
+
+    #[test]
+    fn repetitions_of_a_backup_count_as_one() {
+        let three = [BackupRetention { last: 3, ..BackupRetention::default() }];
+        let repeat = |id: &str| VolumeBackup { id: id.to_owned(), ..backup(2, "data", 100) };
+        let days = (0..3).map(|day| backup(day, "data", 100));
+        let repeated = days.chain(["2a", "2b", "2c"].map(repeat));
+        assert_eq!(replay(repeated, &three), "0 1 2 2a 2b 2c");
     }
 
     #[test]
