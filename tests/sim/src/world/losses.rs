@@ -94,6 +94,7 @@ impl World {
         if is_created_again {
             let request = VolumeRequest { name: name.clone(), ..VolumeRequest::default() };
             engine.create_volume(&request).await.expect("an engine in memory creates it");
+            self.namesakes.insert(name.clone());
         }
         self.round.upheavals.insert(Upheaval::Loss);
         self.ledger.note_destroyed(&self.site, &lost);

@@ -89,6 +89,8 @@ pub struct World {
     pub(crate) old_backup: Option<ClusterBackup>,
     /// The names of the containers that a fault has ended with status 0.
     pub(crate) exited: Vec<String>,
+    /// The names of the volumes that a fault has deleted and created again.
+    namesakes: BTreeSet<String>,
     pub(crate) sabotage: Option<Sabotage>,
     invariants: Invariants,
     players: Vec<Player>,
@@ -135,6 +137,7 @@ impl World {
             fault_count: 0,
             old_backup: None,
             exited: Vec::new(),
+            namesakes: BTreeSet::new(),
             sabotage,
             invariants: Invariants::all(),
             players: Vec::new(),

@@ -25,8 +25,10 @@ impl World {
             let node = state.node(record.volume.node);
             let mut hosts = self.site.cluster.hosts().iter();
             let host = hosts.find(|host| node.is_some_and(|node| node.name == *host.name()));
+            let is_replaced = self.namesakes.contains(name) && !record.has_data();
             let host = host.filter(|host| {
-                volume_location(name) == name && !host.engine().volume_names().contains(name)
+                let is_gone = is_replaced || !host.engine().volume_names().contains(name);
+                volume_location(name) == name && is_gone
             });
             missing.extend(host.map(|host| (name.clone(), host.name().clone())));
         }
