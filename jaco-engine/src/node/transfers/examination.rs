@@ -209,6 +209,16 @@ mod tests {
     }
 
     #[test]
+    fn a_spare_takes_another_mark_but_is_missing_without_one() {
+        let spare = VolumeRecord { spare: true, is_marked: true, ..create_record() };
+        let other = Lineage::inherited(&"other".into());
+        let judge_spare = |storage| judge(&spare, storage, Circumstances::default());
+
+        assert_eq!(judge_spare(Storage::Marked(other.clone())), Verdict::Adopt(other));
+        assert_eq!(judge_spare(Storage::Unmarked), Verdict::Report(Missing));
+    }
+
+    #[test]
     fn another_directory_is_missing_if_it_is_empty_or_guarded() {
         let identify =
             |created_at| DirectoryIdentity { path: "/data".to_owned(), inode: 2, created_at };

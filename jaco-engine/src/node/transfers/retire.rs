@@ -11,7 +11,7 @@ use jaco_model::model::{CopyId, Lineage};
 use jaco_runtime::container::RuntimeError;
 use jaco_state::{
     command::role_of_replaced,
-    state::{Rules, State, Transfer, VolumeRecord},
+    state::{Transfer, VolumeRecord},
 };
 use jaco_volumes::Mirror;
 use tokio::time::{sleep, timeout};
@@ -29,16 +29,6 @@ use super::{
 /// The time in which the agent removes the containers of ended jobs and runs.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Returns whether a spare has the mark of the data in use. Version 0.1.3 expects it to keep that.
-fn is_twin(state: &State, record: &VolumeRecord) -> bool {
-    let has_same_lineage = |used: &VolumeRecord| used.data_lineage().id == record.data_lineage().id;
-    record.spare
-        && record.is_marked
-        && record.has_data()
-        && state.used_volume(&record.volume.name).is_some_and(has_same_lineage)
-        && state.follows(Rules::V0_1_4)
-}
-
 impl NodeTransfers {
     /// Moves the data of a transfer's volumes into a copy with the id of the transfer.
     pub(super) async fn retire(&self, transfer: &Transfer) -> Result<(), TransferError> {
@@ -55,7 +45,7 @@ impl NodeTransfers {
                 continue;
             };
             if !record.may_retire() {
-                if is_twin(&state, record) {
+                if state.needs_own_lineage(record) {
                     self.begin_own_lineage(transfer, record).await?;
                 }
                 continue;

@@ -24,7 +24,7 @@ use jaco_model::model::{
 };
 
 use super::State;
-use crate::state::{StoredRevision, StoredService};
+use crate::state::{Rules, StoredRevision, StoredService};
 
 /// The row of a volume on one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -247,6 +247,16 @@ impl State {
     /// Returns the row of the volume with this name that services use. If there are several, returns the first node's.
     pub fn used_volume(&self, name: &StorageName) -> Option<&VolumeRecord> {
         self.volume_records_named(name).map(|record| &**record).find(|record| !record.spare)
+    }
+
+    /// Returns whether a spare must give up its mark, because the data in use has the same one.
+    pub fn needs_own_lineage(&self, record: &VolumeRecord) -> bool {
+        let lineage = record.data_lineage().id;
+        let used = self.used_volume(&record.volume.name);
+        let is_twin = used.is_some_and(|used| used.data_lineage().id == lineage);
+        // Version 0.1.3 expects the spare to keep its mark.
+        let may_change = self.follows(Rules::V0_1_4);
+        record.spare && record.is_marked && record.has_data() && is_twin && may_change
     }
 
     /// Returns whether the volume of this name on a node is one that services use.
