@@ -82,10 +82,11 @@ impl<'a> Steps<'_, 'a> {
     /// replica.
     pub(super) fn replace_in_place(&mut self, pass: &mut Pass<'a>) {
         let service = self.service;
-        let (together, alone): (Vec<&OutgoingReplica<'_>>, Vec<_>) = service
-            .outgoing
-            .iter()
-            .partition(|o| self.follows(o.replica) || self.is_replaced_with_main(pass, o.replica));
+        // A former sidecar may be surplus, and has been counted then.
+        let (together, alone): (Vec<&OutgoingReplica<'_>>, Vec<_>) =
+            service.outgoing.iter().filter(|o| !self.has_removed(o.replica)).partition(|o| {
+                self.follows(o.replica) || self.is_replaced_with_main(pass, o.replica)
+            });
         for outgoing in together {
             self.left -= 1;
             if !self.follows(outgoing.replica) {

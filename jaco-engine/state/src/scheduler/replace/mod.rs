@@ -171,9 +171,14 @@ impl<'a> Steps<'_, 'a> {
         self.actions.push(Action::Remove { replica: replica.clone() });
     }
 
-    fn is_removed(&self, replica: &Replica) -> bool {
+    /// Returns whether the steps of this service remove a replica.
+    fn has_removed(&self, replica: &Replica) -> bool {
         let removes = |a: &Action| matches!(a, Action::Remove { replica: id } if *id == replica.id);
-        self.actions.iter().any(removes) || self.changed_mains.removes(replica)
+        self.actions.iter().any(removes)
+    }
+
+    fn is_removed(&self, replica: &Replica) -> bool {
+        self.has_removed(replica) || self.changed_mains.removes(replica)
     }
 
     /// Returns the maximum number of replicas to replace at the same time.

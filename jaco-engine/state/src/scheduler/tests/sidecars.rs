@@ -76,6 +76,15 @@ fn roll(world: &mut World, least: usize) {
 }
 
 #[test]
+fn a_former_sidecar_is_removed_if_its_service_has_no_replicas() {
+    let mut world = running(&["a"], &service(1));
+    let alone = ServiceDefinition { replicas: 0, ..stateful(1, "shop_data") };
+    world.deploy("shop", &[("app", alone, "app:2")]);
+    world.settle(&[]);
+    assert_eq!(world.state().replicas().count(), 0, "{}", world.transcript());
+}
+
+#[test]
 fn each_main_replica_gets_a_sidecar_on_its_node() {
     let mut world = World::with_health_checks(&["a", "b"]);
     deploy(&mut world, &pair(&service(3), (1, 1)));
