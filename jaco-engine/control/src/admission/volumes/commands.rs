@@ -53,8 +53,7 @@ pub(crate) fn forget_volume(
     node: Option<&Node>,
     inventories: &Inventories,
 ) -> Result<Vec<(NodeId, Command)>, ApiError> {
-    let mut awaited =
-        state.backup_statuses().filter(|s| !s.awaited_by.is_empty()).map(|status| &status.volume);
+    let mut awaited = state.list_awaited_volumes();
     if let Some(volume) = awaited.find(|volume| volume.id == name || volume.name == name) {
         permit_change(who, &volume.deployment)?;
         // No node has its data.

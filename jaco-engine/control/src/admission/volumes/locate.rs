@@ -129,6 +129,7 @@ impl StorageChoice<'_> {
 
         if let Some(loss) = state.data_loss(self.deployment, service)
             && loss.successor.is_none()
+            && !state.is_awaiting_restore(self.deployment, service)
         {
             let hint = "if a node has a copy, `jaco volume adopt` selects it";
             self.warn(format!("{service} starts without its data: {}", loss.description), hint);
@@ -153,6 +154,11 @@ impl StorageChoice<'_> {
                     self.record(wanted, node, volume, false);
                 }
             }
+            return Ok(());
+        }
+
+        // A namesake of lost data may be outdated, so only an operator selects it.
+        if self.state.is_awaited_volume(name) {
             return Ok(());
         }
 

@@ -11,6 +11,7 @@ use jaco_state::{
 
 use super::transfers::{
     NodeOption, PlannedTransfer, TransferPlanner, find_copied, permit_volumes, refuse,
+    refuse_lost_data,
 };
 
 impl<'a> TransferPlanner<'a> {
@@ -27,11 +28,7 @@ impl<'a> TransferPlanner<'a> {
 
         let has_data = !state.is_awaited_volume(&record.volume.name);
         let Some(node) = state.node(record.volume.node).filter(|_| has_data) else {
-            return Err(refuse(
-                ErrorSubcode::VolumeNotTransferable,
-                format!("{id} has lost its data"),
-                format!("run `jaco volume restore {id}`"),
-            ));
+            return Err(refuse_lost_data(id));
         };
 
         let mut transfer = backups::plan_backup(state, record, node, self.seed, now);

@@ -208,7 +208,11 @@ impl<'a> TransferPlanner<'a> {
     fn find_successor(&self, old: &VolumeRef, nearest: &NodeName) -> Result<VolumeRef, ApiError> {
         match (self.find_destination(&old.id, nearest), self.find_record(&old.name)) {
             (Err(error), None) if error.code == ErrorCode::VolumeNotFound => Ok(old.clone()),
-            (Err(_), Some(record)) if record.volume.deployment == old.deployment => {
+            // A lost volume may have passed to another deployment, which waits for its data.
+            (Err(_), Some(record))
+                if record.volume.deployment == old.deployment
+                    || self.state.is_awaited_volume(&old.name) =>
+            {
                 self.find_destination(&old.name, nearest)
             }
             (found, _) => found,

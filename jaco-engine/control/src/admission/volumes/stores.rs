@@ -189,6 +189,14 @@ impl StorageChoice<'_> {
             });
         }
 
+        // Neither a revision nor a row may be left of a directory that is still to be restored.
+        for volume in self.state.list_awaited_volumes() {
+            let key = volume.id.key();
+            if volume.deployment == *self.deployment && key.starts_with(['.', '~']) {
+                candidates.push(StoreCandidate { name: volume.name.clone(), path: key.to_owned() });
+            }
+        }
+
         for record in self.own_records() {
             let name = &record.volume.name;
             if !record.confirmed && is_host_path(name) {

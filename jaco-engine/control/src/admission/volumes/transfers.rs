@@ -154,6 +154,14 @@ pub(crate) struct TransferPlanner<'a> {
     pub(crate) to: Option<&'a Node>,
 }
 
+pub(super) fn refuse_lost_data(id: &str) -> ApiError {
+    refuse(
+        ErrorSubcode::VolumeNotTransferable,
+        format!("{id} has lost its data"),
+        format!("run `jaco volume restore {id}`"),
+    )
+}
+
 impl<'a> TransferPlanner<'a> {
     /// Finds the volume that services use.
     pub(crate) fn find(&self, id: &str, option: NodeOption) -> Result<&'a VolumeRecord, ApiError> {
@@ -208,6 +216,13 @@ impl<'a> TransferPlanner<'a> {
         Ok((volume, self.state.node_name(record.volume.node)))
     }
 
+    /// Finds a volume that is read on its own.
+    fn find_source(&self, id: &str) -> Result<(VolumeRef, NodeName), ApiError> {
+        let (volume, node) = self.find_single(id, NodeOption::From)?;
+        self.refuse_lost(&volume)?;
+        Ok((volume, node))
+    }
+
     /// Refuses to replace a directory of a host with a volume if a container would keep using the
     /// directory.
     pub(in crate::admission) fn check_path(
@@ -236,6 +251,14 @@ impl<'a> TransferPlanner<'a> {
                 format!("{} overlaps another recorded directory of {node}", volume.id),
                 "export it, and import it into a named volume",
             ));
+        }
+        Ok(())
+    }
+
+    /// Refuses to read a volume that waits for its restore. It is empty or outdated.
+    fn refuse_lost(&self, volume: &VolumeRef) -> Result<(), ApiError> {
+        if self.state.is_awaited_volume(&volume.name) {
+            return Err(refuse_lost_data(&volume.id));
         }
         Ok(())
     }
@@ -269,6 +292,7 @@ impl<'a> TransferPlanner<'a> {
         }
 
         for volume in &group.volumes {
+            self.refuse_lost(volume)?;
             self.check_path(volume, from)?;
         }
         Ok(())
@@ -325,7 +349,7 @@ impl<'a> TransferPlanner<'a> {
 
     /// Plans the export of a volume.
     pub(crate) fn plan_export(&self, id: &str) -> Result<Transfer, ApiError> {
-        let (volume, node) = self.find_single(id, NodeOption::From)?;
+        let (volume, node) = self.find_source(id)?;
         let mut transfer =
             Transfer::new(self.seed, TransferOperation::Export, vec![volume], node.clone(), node);
         transfer.consistency = self.state.copy_policy(&transfer.volumes).consistency;
@@ -362,7 +386,7 @@ impl<'a> TransferPlanner<'a> {
         let copied = copy.map(|copy| self.find_cloned_copy(id, copy)).transpose()?;
         let (volume, from) = match copied {
             Some((copy, volume)) => (volume.clone(), copy.node.clone()),
-            None => self.find_single(id, NodeOption::From)?,
+            None => self.find_source(id)?,
         };
         let import = self.plan_import(destination, &from, None)?;
         let filled = import.volumes[0].clone();

@@ -187,7 +187,9 @@ fn list_copied_volumes<'a>(
 ) -> impl Iterator<Item = (&'a StorageName, Duration)> {
     let own = state.volume_records().filter(|record| {
         let is_copyable = record.confirmed && !record.condition.is_uncopyable();
-        record.volume.node == node.id && is_copyable && !record.volume.removing
+        // While a volume is awaited, its row may be an outdated spare that only holds its place.
+        let has_data = !record.volume.removing && !state.is_awaited_volume(&record.volume.name);
+        record.volume.node == node.id && is_copyable && has_data
     });
     own.filter_map(move |record| {
         let Volume { name, deployment, .. } = &*record.volume;

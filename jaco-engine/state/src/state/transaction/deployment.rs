@@ -30,6 +30,7 @@ impl Transaction<'_> {
     /// volume rows stay, because the data still exists.
     pub(crate) fn remove_deployment(&mut self, name: &DeploymentName) {
         let before = self.state.claims(name);
+        let has_deleted_volumes = self.state.is_deleting_volumes(name);
         self.recheck_addresses(name);
         self.state.deployments.remove(name);
         self.update_claims(name, &before);
@@ -53,6 +54,7 @@ impl Transaction<'_> {
             self.end_preview(name);
         }
         self.forget_failures(name);
+        self.give_up_losses(name, has_deleted_volumes);
         self.forget_data_losses(name);
         self.tidy_protection(name);
         self.changed.remove(name);

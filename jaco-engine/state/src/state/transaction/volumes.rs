@@ -96,9 +96,8 @@ impl Transaction<'_> {
 
     /// Lets the services start that wait for a restore of the selected volumes.
     pub(crate) fn stop_awaiting_restore(&mut self, selects: impl Fn(&VolumeRef) -> bool) {
-        let awaited =
-            self.state.backup_statuses().filter(|s| !s.awaited_by.is_empty() && selects(&s.volume));
-        for volume in awaited.map(|status| status.volume.clone()).collect::<Vec<_>>() {
+        let awaited = self.state.list_awaited_volumes().filter(|volume| selects(volume));
+        for volume in Vec::from_iter(awaited.cloned()) {
             self.update_backup_status(&volume, |status| status.awaited_by.clear());
         }
     }
@@ -165,9 +164,28 @@ impl Transaction<'_> {
         };
     }
 
+    /// Ends the waits of a deleted deployment for its lost volumes, if it has given them up. Those
+    /// of other deployments go on.
+    pub(super) fn give_up_losses(&mut self, name: &DeploymentName, has_deleted_volumes: bool) {
+        if !self.state.follows(Rules::V0_1_4) {
+            return self.stop_awaiting_restore(|volume| volume.deployment == *name);
+        }
+        if !has_deleted_volumes {
+            return;
+        }
+
+        let state = self.state.clone();
+        for volume in state.list_awaited_volumes().filter(|volume| volume.deployment == *name) {
+            let borrowers = state
+                .services_in_force()
+                .filter(|(.., service)| service.schedule.volumes.contains(&volume.name));
+            let ids = borrowers.map(|(deployment, service, _)| format!("{deployment}/{service}"));
+            self.update_backup_status(volume, |status| status.awaited_by = ids.collect());
+        }
+    }
+
     /// Forgets the data that the services of a deployment have lost.
     pub(super) fn forget_data_losses(&mut self, name: &DeploymentName) {
-        self.stop_awaiting_restore(|volume| volume.deployment == *name);
         let keys = self.state.data_losses.iter().map(|(key, _)| key);
         let own: Vec<_> = keys.filter(|(deployment, _)| deployment == name).cloned().collect();
         for key in own {

@@ -2,9 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use jaco_model::model::{NodeName, Replica, StorageName, Timestamp, VolumeBackupStatus, VolumeRef};
+use jaco_model::model::{
+    DeploymentName, NodeName, Replica, ReplicaId, ServiceName, StorageName, Timestamp,
+    VolumeBackupStatus, VolumeRef,
+};
 
 use crate::state::{BackupOperation, Rules, State, Transfer, TransferOperation, VolumeRecord};
+
+fn is_awaited_by(
+    status: &VolumeBackupStatus,
+    deployment: &DeploymentName,
+    service: &ServiceName,
+) -> bool {
+    let own = Some((deployment.as_str(), service.as_str()));
+    status.awaited_by.iter().any(|id| id.split_once('/') == own)
+}
 
 impl State {
     /// Lists the results of the backups of all volumes.
@@ -58,27 +70,31 @@ impl State {
         self.backup_status(name).is_some_and(|status| !status.awaited_by.is_empty())
     }
 
+    /// Lists the volumes for whose restore services wait, or would wait if they were applied again.
+    pub fn list_awaited_volumes(&self) -> impl Iterator<Item = &VolumeRef> {
+        let awaited = self.backup_statuses().filter(|status| !status.awaited_by.is_empty());
+        awaited.map(|status| &status.volume)
+    }
+
     /// Returns the row that a volume has got on some node while its services wait for its data.
     pub fn find_placeholder(&self, name: &StorageName) -> Option<&VolumeRecord> {
         let is_awaited = self.is_awaited_volume(name) && self.follows(Rules::V0_1_3);
         self.used_volume(name).filter(|record| is_awaited && !record.confirmed)
     }
 
+    /// Returns whether a service has lost a volume, and waits for its restore.
+    pub fn is_awaiting_restore(&self, deployment: &DeploymentName, service: &ServiceName) -> bool {
+        self.backup_statuses().any(|status| is_awaited_by(status, deployment, service))
+    }
+
     /// Returns the main volume among those whose restore a replica waits for.
     pub fn find_awaited_volume(&self, replica: &Replica) -> Option<&VolumeRef> {
-        let is_own = |id: &String| {
-            id.split_once('/')
-                == Some((replica.id.deployment.as_str(), replica.id.service.as_str()))
-        };
-        // A service that was added or renamed since the loss would start on an empty volume.
-        let mounts_placeholder = |name: &StorageName| {
-            let placeholder = self.find_placeholder(name);
-            placeholder.is_some_and(|record| record.volume.node == replica.node)
-                && self.mounts_volume(replica, name)
-        };
+        let ReplicaId { deployment, service, .. } = &replica.id;
         let awaited = self.backup_statuses().filter(|status| !status.awaited_by.is_empty());
+        // A service that was added or renamed since the loss would start on empty or outdated data.
         let own = awaited.filter(|status| {
-            status.awaited_by.iter().any(is_own) || mounts_placeholder(&status.volume.name)
+            is_awaited_by(status, deployment, service)
+                || self.mounts_volume(replica, &status.volume.name)
         });
         self.choose_main_volume(own.map(|status| &status.volume))
     }

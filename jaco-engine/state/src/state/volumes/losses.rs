@@ -130,8 +130,7 @@ impl State {
         let records = self.volume_records().map(|record| &**record).filter(is_restorable);
         let mut volumes: Vec<_> = records.map(|record| self.volume_ref(record)).collect();
 
-        let awaited = self.backup_statuses().filter(|status| !status.awaited_by.is_empty());
-        let awaited = awaited.map(|status| &status.volume);
+        let awaited = self.list_awaited_volumes();
         volumes.extend(awaited.filter(|volume| volume.deployment == *deployment).cloned());
 
         volumes.sort_by(|a, b| a.id.cmp(&b.id));

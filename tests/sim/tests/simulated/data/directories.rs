@@ -14,7 +14,7 @@ use tokio::runtime::Builder;
 use super::*;
 
 const DATA: &str = "shop/./data";
-const HOME: usize = 1;
+pub(super) const HOME: usize = 1;
 const SLOW_PAUSE: Duration = Duration::from_millis(600);
 
 fn is_copying(state: &State) -> bool {
@@ -22,7 +22,7 @@ fn is_copying(state: &State) -> bool {
 }
 
 impl Shop {
-    fn locate_directory(&self) -> PathBuf {
+    pub(super) fn locate_directory(&self) -> PathBuf {
         self.site.locate_project(HOME, "shop").join("data")
     }
 
@@ -32,7 +32,12 @@ impl Shop {
         self.resolve_project(node, compose, volumes)
     }
 
-    fn resolve_project(&self, node: Option<NodeName>, compose: Value, volumes: &Value) -> Apply {
+    pub(super) fn resolve_project(
+        &self,
+        node: Option<NodeName>,
+        compose: Value,
+        volumes: &Value,
+    ) -> Apply {
         let jaco = json!({"deployment": "shop", "volumes": volumes});
         let sources = [("jaco.yaml", jaco), ("compose.yml", compose)]
             .map(|(name, text)| Source { name: name.to_owned(), text: text.to_string() });
@@ -229,6 +234,25 @@ async fn nothing_leads_back_to_a_directory_whose_data_has_moved() {
     shop.delete(true).await;
     let result = shop.apply_at_home("postgres:15", &json!({})).await;
     assert_asks(result, Hazard::VolumeDetached, "jaco volume undelete shop/./data");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_does_not_lead_back_to_a_directory_whose_moved_data_is_lost() {
+    let mut shop = Shop::with_directory("postgres:15", &json!({})).await;
+    let away = MoveOptions::new().with_target_node(host_name(2));
+    shop.finish(shop.volume(DATA).start_move(&away).await).await;
+    shop.write(DATA, "newer rows");
+    shop.back_up(DATA).await;
+    shop.lose(&host_name(2)).await;
+    shop.give_up(&host_name(2)).await;
+    shop.wait_for_reason(DATA).await;
+    shop.delete(false).await;
+
+    let files = shop.resolve_on(Some(host_name(HOME)), "postgres:15", &json!({}));
+    shop.client().apply(files).await.unwrap();
+    shop.wait_for_reason("jaco volume restore shop/./data").await;
+    shop.restore(DATA).await;
+    assert_eq!(shop.read(DATA), "newer rows");
 }
 
 #[tokio::test(start_paused = true)]
