@@ -158,8 +158,12 @@ pub fn waiting_on(state: &State, replica: &Replica) -> Vec<String> {
     if let Some(volume) = state.find_awaited_volume(replica) {
         return vec![volumes::describe_awaited(state, volume)];
     }
-    if let Some(volume) = state.find_distant_volume(replica) {
+    let distant = state.find_distant_volume(replica);
+    if let Some(volume) = distant.or_else(|| state.find_withheld_volume(replica)) {
         return vec![volumes::describe_distant(state, volume)];
+    }
+    if let Some(volume) = state.find_unplaced_volume(replica) {
+        return vec![format!("the placement of {volume}")];
     }
     let own = state.stored_revision(&replica.id.deployment, replica.revision);
     let in_force = state.active_revision(&replica.id.deployment);

@@ -63,6 +63,9 @@ pub(super) fn advance(tx: &mut Transaction<'_>, replica: &Replica) -> Result<(),
     if binds_added_volumes(tx.view()) {
         bind_added_volumes(tx, deployment, &plan, replica.node);
     }
+    if plan.schedule.beside.is_some() {
+        sidecar::inherit_volumes(tx, &replica.id, replica.node);
+    }
     let generation = tx.view().next_generation(replica.generation);
     let attached_to = sidecar::main_container(tx.view(), &replica.id, &plan);
     let fresh = new_replica(tx, replica.id.clone(), replica.node, &plan, revision);

@@ -2,7 +2,7 @@
 //! creates it, and loses them in the entry that removes it.
 
 use jaco_model::model::{
-    DeploymentName, Intent, MainContainerRef, Replica, ReplicaId, ServiceName,
+    DeploymentName, Intent, MainContainerRef, NodeId, Replica, ReplicaId, ServiceName,
 };
 
 use super::{
@@ -11,6 +11,7 @@ use super::{
     reconcile::{deployment, planned},
     rejection::Rejection,
     subnet,
+    volumes::pass_on_volumes,
 };
 use crate::state::{Rules, State, StoredService, Transaction};
 
@@ -52,6 +53,7 @@ pub(super) fn create_sidecar(
     if distant.is_none() || !state.follows(Rules::V0_1_4) {
         bind_volumes(tx, name, &plan, node)?;
     }
+    inherit_volumes(tx, &id, node);
     subnet::provide(tx, name, &plan.schedule, node)?;
     address::provide_if_any(tx, name, service, &plan.schedule);
     let mut row = deployment(tx, name)?;
@@ -63,6 +65,13 @@ pub(super) fn create_sidecar(
     tx.put_deployment(row);
     tx.put_replica(Replica { beside: Some(attached_to), ..first });
     Ok(())
+}
+
+/// Gives a sidecar the anonymous volumes that a removed one has left on its node.
+pub(super) fn inherit_volumes(tx: &mut Transaction<'_>, sidecar: &ReplicaId, node: NodeId) {
+    if tx.view().can_inherit_volumes(sidecar, node) {
+        pass_on_volumes(tx, sidecar, node);
+    }
 }
 
 /// Creates the sidecars of a new replica. If a former sidecar with the same ID still exists, the new one is created

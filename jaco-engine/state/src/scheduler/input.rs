@@ -40,7 +40,8 @@ pub(super) struct ServiceInput<'a> {
     pub(super) given_up: Vec<&'a Replica>,
     /// Sidecars that have lost their main replica.
     pub(super) orphans: Vec<&'a Replica>,
-    /// Sidecars whose main replica has another container than the one they were created for.
+    /// Sidecars whose main replica has another container than the one they were created for, or
+    /// whose volumes must be placed.
     pub(super) detached: Vec<&'a Replica>,
     /// True if the running rollout changes the content of this service.
     pub(super) changed: bool,
@@ -265,8 +266,10 @@ impl<'a> ServiceInput<'a> {
         let settings = pass.state.settings();
         let node = pass.state.node(replica.node)?;
         // Its anonymous volumes pass to the successor only when it is gone.
-        let has_volumes = pass.state.volumes_of_replica(&replica.id).next().is_some();
-        if has_volumes && !schedule.is_global() && !node.gives_up_replicas() {
+        let sidecars = pass.state.sidecars_of(&replica.id);
+        let mut holders = sidecars.iter().map(|sidecar| &sidecar.id).chain([&replica.id]);
+        let has_volumes = holders.any(|id| pass.state.volumes_of_replica(id).next().is_some());
+        if has_volumes && !schedule.is_global() {
             return Some(None);
         }
         if !self.is_exclusive() {

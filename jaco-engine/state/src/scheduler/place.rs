@@ -122,7 +122,7 @@ impl<'a> CandidateNodes<'a> {
             refusals: BTreeMap::new(),
             pack: *service.placement == Placement::Pack,
             limit: service.planned.schedule.max_replicas_per_node,
-            left_volumes: pass.state.abandoned_volumes(&service.deployment.name, service.name),
+            left_volumes: pass.state.list_left_volumes(&service.deployment.name, service.name),
             removed_volume: service.planned.schedule.volumes.iter().find(is_removed),
             nodes_with_spares: spares.map(|spare| spare.volume.node).collect(),
         };

@@ -10,7 +10,16 @@ use super::{
     pass::Pass,
     restart::{ReplicaProgress, progress},
 };
-use crate::state::State;
+use crate::{assignment::depend::has_started, state::State};
+
+/// Returns whether a waiting sidecar lacks volumes that its next generation would get.
+fn must_place_volumes(state: &State, sidecar: &Replica) -> bool {
+    if has_started(sidecar) || state.find_distant_volume(sidecar).is_some() {
+        return false;
+    }
+    state.find_unplaced_volume(sidecar).is_some()
+        || state.can_inherit_volumes(&sidecar.id, sidecar.node)
+}
 
 impl<'a> ServiceInput<'a> {
     /// Classifies a sidecar. It has no placement of its own, so only its main replica matters.
@@ -38,6 +47,7 @@ impl<'a> ServiceInput<'a> {
                 let forced = false;
                 self.outgoing.push(OutgoingReplica { replica, moves, outdated, forced, lost });
             }
+            Some(_) if must_place_volumes(state, replica) => self.detached.push(replica),
             Some(_) => self.current.push(replica),
         }
     }
@@ -71,9 +81,6 @@ impl<'a> ServiceInput<'a> {
 
     /// Returns the sidecars that are being removed and whose main replicas are gone already.
     pub(super) fn leaving_orphans(&self, state: &'a State) -> Vec<&'a Replica> {
-        if !self.is_exclusive() {
-            return Vec::new();
-        }
         let name = &self.deployment.name;
         let services = self.revision.services.iter();
         let sidecars = services.filter(|(_, s)| s.schedule.beside.as_ref() == Some(self.name));

@@ -102,6 +102,7 @@ pub use volumes::transfer::{
     TransferOperation,
 };
 pub use volumes::transfers::unbind_from_paths;
+pub(crate) use volumes::transfers::unbind_from_replaced_paths;
 pub use volumes::transfers::{DataGroup, misses_volume};
 pub use volumes::{DataLoss, Disposal, RestoreCheck, StorageCondition, VolumeRecord};
 pub use volumes::{ServiceInForce, host_path_name, is_host_path, key_in_revision};

@@ -59,7 +59,13 @@ impl ServiceDefinition {
     /// Returns whether it is known that no other data replaces an anonymous volume at this path in the container.
     #[must_use]
     pub fn leaves_uncovered(&self, target: &str) -> bool {
-        self.describes_storage() && !self.storage.target_digests.contains(&digest_target(target))
+        self.describes_storage() && !self.covers(target)
+    }
+
+    /// Returns whether it is known that other data replaces an anonymous volume at this path.
+    #[must_use]
+    pub fn covers(&self, target: &str) -> bool {
+        self.storage.target_digests.contains(&digest_target(target))
     }
 
     /// Records that a volume is on a network file system, at this address.

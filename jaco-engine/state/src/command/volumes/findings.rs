@@ -5,7 +5,7 @@ use jaco_model::{
     model::{
         AuditType, CopyId, CopyRole, DeploymentName, Digest, DirectoryIdentity, Intent, Lineage,
         NodeId, NodeName, Replica, StorageName, Timestamp, VolumeBackupStatus, VolumeCopy,
-        VolumeRef, WriterStatus,
+        VolumeKind, VolumeRef, WriterStatus,
     },
     pb,
 };
@@ -225,7 +225,11 @@ fn resume_if_returned(tx: &mut Transaction<'_>, record: VolumeRecord) {
         .filter(|other| !state.is_awaited_volume(&other.name))
         .filter_map(|other| state.used_volume(&other.name))
         .any(|other| other.confirmed && other.volume.node != record.volume.node);
-    if !has_returned || is_being_restored || is_split {
+    // A service that has other anonymous volumes does not get this one back.
+    let is_unassigned = state.volume_kind(&record) == VolumeKind::Anonymous
+        && !state.is_anonymous(&state.volume_ref(&record))
+        && state.follows(Rules::V0_1_4);
+    if !has_returned || is_being_restored || is_split || is_unassigned {
         return;
     }
 

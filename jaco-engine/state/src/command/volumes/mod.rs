@@ -28,7 +28,7 @@ use jaco_model::{
 use super::{Outcome, rejection::Rejection};
 use crate::state::{
     ReplicaVolume, Rules, State, StoredRevision, StoredService, Transaction, VolumeRecord,
-    row::Row, unbind_from_paths,
+    row::Row, unbind_from_replaced_paths,
 };
 use removal::VolumeRemoval;
 
@@ -172,7 +172,7 @@ pub fn bind_to_volumes<'a>(
 ) {
     let mut services: BTreeMap<&ServiceName, &mut ServiceDefinition> = services.collect();
     for schedule in services.values_mut() {
-        unbind_from_paths(schedule, |name| state.is_replaced_path(name));
+        unbind_from_replaced_paths(state, schedule);
     }
     let has =
         |service: &ServiceName| state.replica_volumes_of(deployment, service).next().is_some();

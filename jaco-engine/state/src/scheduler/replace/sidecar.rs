@@ -51,7 +51,7 @@ impl<'a> Steps<'_, 'a> {
     pub(super) fn plan_sidecars(&mut self, pass: &mut Pass<'a>, main: &ServiceName) {
         self.remove_orphans();
         self.create_missing_sidecars(pass, main);
-        self.recreate_detached();
+        self.recreate_detached(pass);
         self.replace_in_place(pass);
         // Sidecars never search for a node themselves.
         self.searched = true;
@@ -103,10 +103,11 @@ impl<'a> Steps<'_, 'a> {
         }
     }
 
-    /// Recreates the sidecars whose main container was replaced.
-    fn recreate_detached(&mut self) {
+    /// Recreates the sidecars whose main container was replaced, or whose volumes must be placed.
+    fn recreate_detached(&mut self, pass: &mut Pass<'_>) {
         for replica in &self.service.detached {
             if !self.follows(replica) {
+                pass.note_advanced(self.service.planned, replica.node);
                 self.actions.push(Action::Advance { replica: replica.id.clone() });
             }
         }

@@ -3,8 +3,8 @@
 use std::{cmp::Reverse, collections::BTreeMap, ops::Bound};
 
 use jaco_model::model::{
-    DeploymentName, Intent, NodeId, Replica, ReplicaId, ServiceDefinition, ServiceName, Slot,
-    StorageName,
+    DeploymentName, FILE_VOLUME_PREFIX, Intent, NodeId, Replica, ReplicaId, ServiceDefinition,
+    ServiceName, Slot, StorageName,
 };
 
 use crate::state::{Rules, State, is_host_path, view::lowest_replica_id};
@@ -83,6 +83,45 @@ impl State {
         self.find_volume_away_from(main, &self.service_of_replica(sidecar)?.schedule)
     }
 
+    /// Returns an anonymous volume that the only replica of a sidecar has yet to get. Its main
+    /// replica may run on another node, or its predecessor may still have the volume.
+    pub(crate) fn find_withheld_volume<'a>(
+        &'a self,
+        sidecar: &'a Replica,
+    ) -> Option<&'a StorageName> {
+        let main = &self.service_of_replica(self.main_replica_of(sidecar)?)?.schedule;
+        let is_alone = !main.is_global() && main.replicas == 1 && sidecar.tick.is_none();
+        let has_own = self.volumes_of_replica(&sidecar.id).any(|row| row.node == sidecar.node);
+        if !is_alone || has_own || !self.follows(Rules::V0_1_4) {
+            return None;
+        }
+
+        let schedule = &self.service_of_replica(sidecar)?.schedule;
+        let mut rows = self.replica_volumes_of(&sidecar.id.deployment, &sidecar.id.service);
+        rows.find(|row| !schedule.covers(&row.path)).map(|row| &row.name)
+    }
+
+    /// Returns whether a sidecar has no anonymous volumes, and a removed one has left some on its node.
+    pub(crate) fn can_inherit_volumes(&self, sidecar: &ReplicaId, node: NodeId) -> bool {
+        let is_here = |row: &&ReplicaVolume| row.node == node;
+        matches!(sidecar.slot, Slot::Index(_))
+            && self.volumes_of_replica(sidecar).next().is_none()
+            && self.abandoned_volumes(&sidecar.deployment, &sidecar.service).iter().any(is_here)
+            && self.follows(Rules::V0_1_4)
+    }
+
+    /// Returns a volume of a sidecar that has no row. A sidecar that has to wait for distant data
+    /// gets none at first, because it would keep the pair from moving.
+    pub(crate) fn find_unplaced_volume(&self, sidecar: &Replica) -> Option<&StorageName> {
+        if sidecar.beside.is_none() || !self.follows(Rules::V0_1_4) {
+            return None;
+        }
+        let volumes = self.service_of_replica(sidecar)?.schedule.local_volumes();
+        // A sent file gets its row when a container writes to it.
+        let mut volumes = volumes.filter(|name| !name.starts_with(FILE_VOLUME_PREFIX));
+        volumes.find(|name| self.volume(name).is_none())
+    }
+
     /// Returns a volume of a sidecar's definition that is on another node than its main replica.
     pub fn find_volume_away_from<'a>(
         &self,
@@ -149,6 +188,25 @@ impl State {
             .range((Bound::Included((first, String::new())), Bound::Unbounded))
             .take_while(move |((owner, _), _)| owner.deployment == *deployment)
             .map(|(_, volume)| &**volume)
+    }
+
+    /// Lists the volumes to which the new replicas of a service go: those that its removed replicas
+    /// have left, or else those of a sidecar.
+    pub(crate) fn list_left_volumes<'a>(
+        &'a self,
+        deployment: &'a DeploymentName,
+        main: &'a ServiceName,
+    ) -> Vec<&'a ReplicaVolume> {
+        let services = self.active_revision(deployment).into_iter().flat_map(|r| &r.services);
+        let sidecars = services
+            .filter(|(_, service)| service.schedule.beside.as_ref() == Some(main))
+            .map(|(name, _)| name)
+            .filter(|_| self.follows(Rules::V0_1_4));
+        let mut left = [main]
+            .into_iter()
+            .chain(sidecars)
+            .map(|service| self.abandoned_volumes(deployment, service));
+        left.find(|volumes| !volumes.is_empty()).unwrap_or_default()
     }
 
     /// Returns one volume of each removed replica of a service that has left volumes, the most recently used first.

@@ -381,6 +381,14 @@ pub fn misses_volume(replica: &Replica) -> bool {
     reason.is_some_and(|reason| reason.code == Some(ErrorCode::VolumeMissing))
 }
 
+/// Lets a service leave the nodes of the directories that volumes have replaced.
+pub(crate) fn unbind_from_replaced_paths(state: &State, schedule: &mut ServiceDefinition) {
+    // On the other nodes, the replicas of a global service would start on empty directories.
+    if !schedule.is_global() || !state.follows(Rules::V0_1_4) {
+        unbind_from_paths(schedule, |name| state.is_replaced_path(name));
+    }
+}
+
 /// Removes the constraints that bind a service to the nodes of its relative directories, as far as these `are_moved`.
 pub fn unbind_from_paths(
     schedule: &mut ServiceDefinition,

@@ -165,6 +165,39 @@ async fn a_new_sidecar_waits_for_its_data_while_its_main_service_cannot_move() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_sidecar_that_has_waited_for_its_data_has_its_other_volume_recorded() {
+    for is_pinned in [false, true] {
+        let mut compose = pinned(database(&["data"]), "b");
+        let on_c = json!({"placement": {"constraints": ["node.hostname == c"]}});
+        compose["services"]["web"] = json!({"image": "app:1", "deploy": on_c});
+        let shop = Shop::with(&compose, &json!({})).await;
+        shop.write("shop/data", "rows");
+
+        compose["services"]["db"]["deploy"] = json!({});
+        if !is_pinned {
+            compose["services"]["web"]["deploy"] = json!({});
+        }
+        let mounts = ["data:/in:ro", "index:/index"];
+        compose["services"]["reader"] =
+            json!({"image": "app:1", "network_mode": "service:web", "volumes": mounts});
+        compose["volumes"]["index"] = json!({});
+        shop.try_apply("shop", &compose, &json!({}), &[]).await.unwrap();
+        if is_pinned {
+            shop.wait_for_reason("shop/data, which is on b").await;
+            let to_c = MoveOptions::new().with_target_node(host_name(2));
+            shop.finish(shop.volume("shop/data").start_move(&to_c).await).await;
+        }
+        shop.settle().await;
+
+        assert_eq!(shop.read("shop/in"), "rows");
+        shop.write("shop/index", "words");
+        let state = shop.site.state();
+        let record = state.used_volume(&"jaco_shop_index".into()).expect("the volume has a row");
+        assert_eq!(state.node_name(record.volume.node), shop.node_of("shop/index"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_new_sidecar_with_distant_data_is_refused_during_an_upgrade() {
     let mut compose = pinned(database(&["data"]), "b");
     let on_c = json!({"placement": {"constraints": ["node.hostname == c"]}});

@@ -11,7 +11,8 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         AuditType, DeploymentName, Digest, FILE_VOLUME_PREFIX, Intent, NodeId, PreviewSpec,
-        Replica, ReplicaState, StorageName, VolumeKind, VolumeRef, volume_location,
+        Replica, ReplicaId, ReplicaState, StorageName, Volume, VolumeKind, VolumeRef,
+        volume_location,
     },
 };
 
@@ -388,6 +389,33 @@ pub(super) fn remove_users(tx: &mut Transaction<'_>, name: &StorageName, node: N
     }
 }
 
+/// Removes the replicas that have waited for the lost anonymous volume of another one. The scheduler
+/// creates them again, beside the volume.
+pub(super) fn remove_waiting_replicas(tx: &mut Transaction<'_>, owner: &ReplicaId) {
+    let state = tx.view().clone();
+    let replicas = state.replicas_of_service(&owner.deployment, &owner.service);
+    for waiting in replicas.filter(|replica| replica.starting_at.is_none()) {
+        if state.follows(Rules::V0_1_4) {
+            remove_with_main(tx, waiting);
+        } else {
+            placing::remove(tx, waiting);
+        }
+    }
+}
+
+/// Ends the wait for a volume that is selected.
+fn end_wait(tx: &mut Transaction<'_>, record: &VolumeRecord) {
+    let state = tx.view().clone();
+    let Volume { name, deployment, .. } = &*record.volume;
+    if state.is_awaited_volume(name)
+        && state.follows(Rules::V0_1_4)
+        && let Some(row) = state.anonymous_volumes_of(deployment).find(|row| row.name == *name)
+    {
+        remove_waiting_replicas(tx, &row.replica);
+    }
+    data_loss::forget_loss(tx, record);
+}
+
 /// Makes a recorded volume the one that its services use. Volumes of the same name on other nodes become spares, and their
 /// replicas stop. Global services, network volumes and files have one on each node instead.
 pub(super) fn select(tx: &mut Transaction<'_>, record: &VolumeRecord) {
@@ -397,7 +425,7 @@ pub(super) fn select(tx: &mut Transaction<'_>, record: &VolumeRecord) {
     if name.starts_with(FILE_VOLUME_PREFIX) || dependants < tx.view().volume_users(record).count() {
         return;
     }
-    data_loss::forget_loss(tx, record);
+    end_wait(tx, record);
     let others = tx
         .view()
         .volume_records_named(name)

@@ -5,9 +5,11 @@ use jaco_model::model::{Node, NodeId, ReplicaId, TransferPhase, VolumeId, Volume
 use super::{fail, reject, switch};
 use crate::{
     command::{
-        placing,
         rejection::Rejection,
-        volumes::{leftovers, records::remove_users},
+        volumes::{
+            leftovers,
+            records::{remove_users, remove_waiting_replicas},
+        },
     },
     scheduler::{
         failover::{find_assumed_loss, find_outage, plan_failover},
@@ -175,15 +177,8 @@ fn release_placeholder(tx: &mut Transaction<'_>, transfer: &Transfer, volume: &V
 fn attach_anonymous_volume(tx: &mut Transaction<'_>, volume: &VolumeRef, node: NodeId) {
     let Some((replica, path)) = parse_anonymous_id(&volume.id) else { return };
 
-    // The scheduler creates the waiting replicas again, beside the volume.
-    let state = tx.view().clone();
-    for waiting in state.replicas_of_service(&volume.deployment, &replica.service) {
-        if waiting.starting_at.is_none() {
-            placing::remove(tx, waiting);
-        }
-    }
-
-    let mut rows: Vec<_> = state.volumes_of_replica(&replica).cloned().collect();
+    let mut rows: Vec<_> = tx.view().volumes_of_replica(&replica).cloned().collect();
+    remove_waiting_replicas(tx, &replica);
     rows.push(ReplicaVolume {
         replica: replica.clone(),
         path: path.to_owned(),

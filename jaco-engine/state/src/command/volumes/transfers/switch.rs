@@ -26,7 +26,7 @@ use crate::{
     scheduler::transfers::refuse_target,
     state::{
         ReplicaVolume, RestoreCheck, Rules, State, StorageCondition, StoredRevision, Transaction,
-        Transfer, TransferOperation, VolumeRecord, is_host_path, unbind_from_paths,
+        Transfer, TransferOperation, VolumeRecord, is_host_path, unbind_from_replaced_paths,
     },
 };
 
@@ -397,7 +397,7 @@ fn consume_copy(tx: &mut Transaction<'_>, transfer: &Transfer) {
         for old in state.stored_revisions(&deployment.name) {
             let mut new = StoredRevision::clone(old);
             for service in new.services.values_mut() {
-                unbind_from_paths(&mut service.schedule, |name| state.is_replaced_path(name));
+                unbind_from_replaced_paths(&state, &mut service.schedule);
             }
             if new != **old {
                 tx.put_revision(&deployment.name, new);
