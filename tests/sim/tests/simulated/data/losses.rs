@@ -150,6 +150,68 @@ async fn a_service_that_is_renamed_after_a_loss_does_not_start_empty() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_deployment_that_is_deleted_after_a_loss_waits_for_its_data_again() {
+    let compose = database(&["data"]);
+    let volumes = json!({"data": {"copy": "1h"}});
+    let (shop, node) = with_lost_node(&compose).await;
+    shop.give_up(&node).await;
+    shop.wait_for_reason("shop/data").await;
+    shop.delete(false).await;
+    sleep(Duration::from_secs(20)).await;
+    let problems = shop.client().problems().await.unwrap();
+    assert!(!format!("{problems:?}").contains("shop"), "{problems:?}");
+
+    let mut renamed = compose.clone();
+    renamed["volumes"]["data"] = json!({"name": "other"});
+    let refused = shop.try_apply("shop", &renamed, &volumes, &[]).await;
+    assert_asks(refused, Hazard::VolumeDetached, "jaco volume restore shop/data");
+
+    shop.try_apply("shop", &compose, &volumes, &[]).await.unwrap();
+    shop.wait_for_reason("jaco volume restore shop/data").await;
+    shop.restore("shop/data").await;
+    assert_eq!(shop.read("shop/data"), "old");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_with_the_volumes_gives_up_a_lost_one() {
+    let compose = database(&["data"]);
+    let (shop, node) = with_lost_node(&compose).await;
+    shop.give_up(&node).await;
+    shop.wait_for_reason("shop/data").await;
+    shop.delete(true).await;
+
+    let allow = [Hazard::VolumeDetached];
+    shop.try_apply("shop", &compose, &json!({"data": {"copy": "1h"}}), &allow).await.unwrap();
+    shop.settle().await;
+    assert_eq!(shop.read("shop/data"), "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_borrower_of_a_lost_volume_waits_on_when_its_owner_is_deleted() {
+    for with_volumes in [false, true] {
+        let mut shop = Shop::with(&database(&["data"]), &json!({})).await;
+        let borrower = json!({
+            "services": {"reader": {"image": "app:1", "volumes": ["data:/in:ro"]}},
+            "volumes": {"data": {"external": true, "name": "jaco_shop_data"}},
+        });
+        shop.try_apply("report", &borrower, &json!({}), &[]).await.unwrap();
+        shop.settle().await;
+        shop.write("shop/data", "rows");
+        shop.back_up("shop/data").await;
+        let node = shop.node_of("shop/data");
+        shop.lose(&node).await;
+        shop.give_up(&node).await;
+        shop.wait_for_reason("shop/data").await;
+
+        shop.delete(with_volumes).await;
+        sleep(Duration::from_secs(20)).await;
+        shop.wait_for_reason("jaco volume restore shop/data").await;
+        shop.restore("shop/data").await;
+        assert_eq!(shop.read("report/in"), "rows");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_backup_does_not_wait_for_a_rollout_that_waits_for_a_lost_node() {
     let mut compose = pinned(database(&["data"]), "b");
     compose["volumes"]["uploads"] = json!({});

@@ -19,6 +19,7 @@ mod protection;
 mod regrouping;
 mod restored_cluster;
 mod rollouts;
+mod sequels;
 mod spares;
 mod substitutes;
 mod trash;

@@ -55,7 +55,7 @@ async fn a_commit_that_changes_only_a_rule_of_the_cluster_is_applied() {
     for (rule, expected) in [
         ("updates: check\n", [true, false, false]),
         ("services: [{name: web, watch_requests: false}]\n", [true, true, false]),
-        ("volumes: {'web:/cache': {disposable: true}}\n", [true, true, true]),
+        ("volumes: {'web:/cache': {copy: 1h}}\n", [true, true, true]),
     ] {
         jaco.push_str(rule);
         push(&git, &[(JACO, &jaco)]).await;
@@ -66,7 +66,10 @@ async fn a_commit_that_changes_only_a_rule_of_the_cluster_is_applied() {
         let in_force = [
             web.schedule.updates.policy.is_some(),
             web.schedule.ignores_requests,
-            web.schedule.anonymous_policies.find("/cache").is_some_and(|cache| cache.is_disposable),
+            web.schedule
+                .anonymous_policies
+                .find("/cache")
+                .is_some_and(|own| own.interval.is_some()),
         ];
         assert_eq!(in_force, expected, "{rule}");
     }

@@ -59,11 +59,13 @@ impl<'a> Comparison<'a> {
         }
         let mut found = self.inventories().filter_map(|(_, inventory)| inventory.volumes.get(name));
         if let Some(found) = found.find(|volume| !volume.is_empty) {
-            return self.check_leftover(name, found);
+            return self.check_leftover(name, found).or_else(|| self.check_spare(name));
         }
         let namesake = self.check_namesake(name).filter(|_| !is_host_path(name));
-        namesake
-            .or_else(|| self.check_own_data(access))
+        // A doubt about the name must not hide harm to the service's own data.
+        let findings = namesake.into_iter().chain(self.check_own_data(access));
+        findings
+            .min_by_key(|finding| !matches!(finding, Finding::Harm(..)))
             .or_else(|| self.check_data_without_history(access))
             .or_else(|| self.check_other_deployments_data(access))
     }
@@ -150,6 +152,24 @@ impl<'a> Comparison<'a> {
         Some(Finding::new(true, Hazard::VolumeDetached, message, hint))
     }
 
+    /// Finds a spare that would take the place of data which has left with its node.
+    fn check_spare(&self, name: &StorageName) -> Option<Finding> {
+        if self.state.volume(name).is_some() {
+            return None;
+        }
+        let spare = self.state.volume_records_named(name).find(|record| record.has_data())?;
+        let last = self.state.find_last_history(name).filter(|last| last.deleted_by.is_none())?;
+
+        let id = self.describe(name);
+        let node = self.state.node_name(spare.volume.node);
+        let message = format!(
+            "{id} would start on its spare on {node}, which lacks the writes on {}",
+            last.node
+        );
+        let hint = self.suggest_recovery(&last.volume.id)?;
+        (last.node != node).then(|| Finding::new(true, Hazard::VolumeDetached, message, hint))
+    }
+
     /// Finds a copy or a backup of a volume that is about to be created again.
     fn check_namesake(&self, name: &StorageName) -> Option<Finding> {
         // The scheduler plans a volume again once an operator has given its data up.
@@ -176,7 +196,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// Names the command that brings back a volume that is gone, if there is one.
-    fn suggest_recovery(&self, id: &str) -> Option<String> {
+    pub(super) fn suggest_recovery(&self, id: &str) -> Option<String> {
         let is_readable =
             |copy: &VolumeCopy| self.who.is_none_or(|who| may_read_copy(self.state, who, copy));
         let copies = || {
@@ -188,9 +208,10 @@ impl<'a> Comparison<'a> {
         if let Some(VolumeCopy { id: copy, .. }) = copies().find(|copy| copy.is_listed()) {
             return Some(format!("`jaco volume restore {id} --copy {copy}` brings it back"));
         }
-        self.facts
-            .backed_up
-            .contains(id)
+        // The repositories may not have answered in time.
+        let mut statuses = self.state.backup_statuses();
+        let is_recorded = statuses.any(|own| own.volume.id == id && own.taken_at.is_some());
+        (is_recorded || self.facts.backed_up.contains(id))
             .then(|| format!("`jaco volume restore {id}` brings its last backup back"))
     }
 
@@ -266,6 +287,9 @@ impl<'a> Comparison<'a> {
             let earlier = &history.volume.id;
             let hint = match self.find_holder(history) {
                 Some(record) => self.suggest_mount(access, record),
+                None if self.state.is_awaited_volume(&history.volume.name) => {
+                    format!("mount it as before, and run `jaco volume restore {earlier}`")
+                }
                 None if self.state.volume(&history.volume.name).is_some() => return None,
                 None => self.suggest_recovery(earlier)?,
             };

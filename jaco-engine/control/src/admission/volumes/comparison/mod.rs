@@ -3,7 +3,9 @@
 //! In: the manifest of the revision, its cause, the state, and the facts from the nodes. Out: a
 //! [`Review`], without which the cluster accepts no revision. Pure.
 
+mod anonymous;
 mod earlier_data;
+mod global;
 mod images;
 mod project;
 mod protection;
@@ -146,9 +148,13 @@ impl<'a> Comparison<'a> {
             // It goes without saying that another project leaves the data of this one behind.
             match self.find_replaced_project() {
                 Some(replaced) => findings.push(replaced),
-                None => findings.extend(self.find_detached_data()),
+                None => {
+                    findings.extend(self.find_detached_data());
+                    findings.extend(self.find_left_anonymous_volumes());
+                }
             }
             findings.extend(self.find_passed_over_data());
+            findings.extend(self.find_spread_data());
             findings.extend(self.find_misplaced_tables());
             findings.extend(self.find_unfit_images());
         }
@@ -201,6 +207,11 @@ impl<'a> Comparison<'a> {
             .find_on_its_node(record)
             .is_some_and(|found| found.is_empty && !found.is_other_data);
         (!is_empty && !self.is_worthless(name)).then_some(record)
+    }
+
+    /// Returns whether a volume may have data that somebody would miss, or is to get it back.
+    fn would_be_missed(&self, name: &StorageName) -> bool {
+        self.state.is_awaited_volume(name) || self.find_valuable(name).is_some()
     }
 
     fn find_on_its_node(&self, record: &VolumeRecord) -> Option<&'a FoundVolume> {

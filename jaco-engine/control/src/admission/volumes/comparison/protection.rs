@@ -21,9 +21,12 @@ impl Comparison<'_> {
         let schedules = self.next.services.values().map(|(schedule, _)| schedule);
         let mounted = BTreeSet::from_iter(schedules.flat_map(|schedule| &schedule.volumes));
         let records = mounted.into_iter().filter_map(|name| self.state.used_volume(name));
+        let has_had_data = |record: &&VolumeRecord| {
+            record.confirmed || self.state.is_awaited_volume(&record.volume.name)
+        };
 
         let mut findings = Vec::new();
-        for record in records.filter(|record| record.confirmed && !self.is_preview()) {
+        for record in records.filter(has_had_data).filter(|_| !self.is_preview()) {
             let volume = self.state.volume_ref(record);
             let old = self.state.own_policy(&volume.deployment, &volume.name);
             let new = find_policy(self.next, &volume.name);
@@ -33,6 +36,28 @@ impl Comparison<'_> {
             } else {
                 findings.extend(self.check_ignored_rules(&volume, &old, &new));
             }
+        }
+        findings.extend(self.check_anonymous_rules());
+        findings
+    }
+
+    /// Checks the anonymous volumes that their services keep. One replica stands for all.
+    fn check_anonymous_rules(&self) -> Vec<Finding> {
+        let mut seen = BTreeSet::new();
+        let mut findings = Vec::new();
+        for row in self.state.anonymous_volumes_of(self.deployment).filter(|_| !self.is_preview()) {
+            let service = &row.replica.service;
+            let Some((schedule, _)) = self.next.services.get(service) else { continue };
+            let Some(record) = self.find_valuable(&row.name) else { continue };
+            if schedule.covers(&row.path) || !seen.insert((service, &row.path)) {
+                continue;
+            }
+
+            let volume = self.state.volume_ref(record);
+            let old = self.state.own_policy(self.deployment, &row.name);
+            let new = schedule.anonymous_policies.find(&row.path).cloned().unwrap_or_default();
+            findings.extend(self.check_retention(&volume, &old, &new));
+            findings.extend(self.check_losses(&volume, &old, &new));
         }
         findings
     }
@@ -109,7 +134,7 @@ impl Comparison<'_> {
         };
 
         let hint = "if that is not intended, put its settings back into jaco.yaml";
-        let is_harmful = self.find_valuable(&volume.name).is_some();
+        let is_harmful = self.would_be_missed(&volume.name);
         Some(Finding::new(is_harmful, Hazard::ProtectionWeakened, message, hint))
     }
 

@@ -24,10 +24,7 @@ impl Comparison<'_> {
     pub(super) fn find_detached_data(&self) -> Vec<Finding> {
         let Some(active) = self.active else { return self.check_kept_data() };
         let written = self.before.iter().filter(|old| old.writes() && !old.is_absolute());
-        let mut findings =
-            Vec::from_iter(written.filter_map(|old| self.check_successor(active, old)));
-        findings.extend(self.check_anonymous_volumes(active));
-        findings
+        written.filter_map(|old| self.check_successor(active, old)).collect()
     }
 
     /// Checks what a service finds at a path at which it has written.
@@ -95,7 +92,9 @@ impl Comparison<'_> {
         let is_own = |record: &VolumeRecord| {
             record.volume.deployment == *self.deployment || self.state.is_abandoned(record)
         };
-        let is_harmful = is_harmful && self.find_valuable(&name).is_some_and(is_own);
+        let is_replaced_loss = successor.is_some() && self.state.is_awaited_volume(&name);
+        let is_harmful =
+            is_replaced_loss || (is_harmful && self.find_valuable(&name).is_some_and(is_own));
         let verb = if is_harmful || self.is_unattended() {
             "would no longer have"
         } else {
@@ -150,7 +149,7 @@ impl Comparison<'_> {
         Some(Finding::new(is_database_writer(writer), Hazard::VolumeDetached, message, hint))
     }
 
-    fn report_detached(
+    pub(super) fn report_detached(
         &self,
         name: &StorageName,
         is_harmful: bool,
@@ -163,26 +162,5 @@ impl Comparison<'_> {
         };
         let is_missed = !self.is_worthless(name) && !self.is_preview();
         is_missed.then(|| Finding::new(is_harmful, Hazard::VolumeDetached, message, hint))
-    }
-
-    /// Finds the anonymous volumes that a mount covers, or whose service is removed.
-    fn check_anonymous_volumes(&self, active: &DeploymentDefinition) -> Vec<Finding> {
-        let mut findings = Vec::new();
-        for row in self.state.anonymous_volumes_of(self.deployment) {
-            let service = &row.replica.service;
-            let path = &row.path;
-            let covers =
-                |access: &DataAccess<'_>| access.service == service && access.mount.target == *path;
-            let is_covered = self.after.iter().any(covers);
-            let is_used = active.services.contains_key(service) && !self.before.iter().any(covers);
-
-            if is_used && (is_covered || !self.next.services.contains_key(service)) {
-                let message =
-                    format!("the data of {service} at {path} stays behind in an anonymous volume");
-                let is_harmful = is_covered && self.find_valuable(&row.name).is_some();
-                findings.extend(self.report_detached(&row.name, is_harmful, message));
-            }
-        }
-        findings
     }
 }
