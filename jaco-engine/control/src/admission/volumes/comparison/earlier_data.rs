@@ -158,16 +158,19 @@ impl<'a> Comparison<'a> {
             return None;
         }
         let spare = self.state.volume_records_named(name).find(|record| record.has_data())?;
-        let last = self.state.find_last_history(name).filter(|last| last.deleted_by.is_none())?;
+        let node = self.state.node_name(spare.volume.node);
+        let last = self.state.find_last_history(name);
+        let last = last.filter(|last| last.node != node && last.deleted_by.is_none())?;
 
         let id = self.describe(name);
-        let node = self.state.node_name(spare.volume.node);
         let message = format!(
             "{id} would start on its spare on {node}, which lacks the writes on {}",
             last.node
         );
-        let hint = self.suggest_recovery(&last.volume.id)?;
-        (last.node != node).then(|| Finding::new(true, Hazard::VolumeDetached, message, hint))
+        let hint = self
+            .suggest_recovery(&last.volume.id)
+            .unwrap_or_else(|| format!("if the host of {} still exists, join it again", last.node));
+        Some(Finding::new(true, Hazard::VolumeDetached, message, hint))
     }
 
     /// Finds a copy or a backup of a volume that is about to be created again.
