@@ -13,7 +13,7 @@ use jaco_model::model::{
     ServiceName, StorageName, Timestamp,
 };
 
-use super::{Plan, restart::serves};
+use super::{Plan, restart::serves, sidecar::must_place_volumes};
 use crate::{
     command::{Action, Reconcile, RolloutEnd},
     state::{State, is_cut_off},
@@ -252,7 +252,8 @@ impl<'a> Batch<'a> {
         let main = self.state.main_replica_of(row);
         let detached =
             row.beside.as_ref().is_some_and(|b| main.is_some_and(|l| l.generation != b.generation));
-        if self.state.is_current(row) && !detached {
+        let lacks_volumes = main.is_some() && must_place_volumes(self.state, row);
+        if self.state.is_current(row) && !detached && !lacks_volumes {
             self.report(format!("{id} is replaced although it is current"));
         }
         let Some(planned) = self.state.active_service(&id.deployment, &id.service) else {

@@ -13,7 +13,7 @@ use super::{
 use crate::{assignment::depend::has_started, state::State};
 
 /// Returns whether a waiting sidecar lacks volumes that its next generation would get.
-fn must_place_volumes(state: &State, sidecar: &Replica) -> bool {
+pub(super) fn must_place_volumes(state: &State, sidecar: &Replica) -> bool {
     if has_started(sidecar) || state.find_distant_volume(sidecar).is_some() {
         return false;
     }
