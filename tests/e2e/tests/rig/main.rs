@@ -131,6 +131,7 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     data::a_harmful_update_is_undone_with_every_row,
     data::a_rejected_image_never_meets_its_data_again,
     data::postgres_starts_only_on_its_own_data,
+    data::anonymous_volumes_outlast_their_replicas,
     data::the_shop_is_updated_on_schedule_without_a_failed_request,
     data::a_troubled_registry_causes_no_wrong_update,
     data::a_full_disk_prevents_an_update,

@@ -3,6 +3,7 @@
 //! Forming a cluster takes longer than most of these tests, so a scenario consists of several *checks*. Each check has its
 //! own deployment, and a failed check does not stop the others.
 
+mod anonymous;
 mod applications;
 mod backup_faults;
 mod banks;
@@ -44,6 +45,7 @@ mod writers;
 use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::ApplicationImage;
 
+pub(crate) use anonymous::anonymous_volumes_outlast_their_replicas;
 pub(crate) use applications::{
     the_example_with_wal_receivers_loses_no_transaction, the_shop_fails_over_with_its_cache,
 };
