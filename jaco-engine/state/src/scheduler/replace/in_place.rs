@@ -82,7 +82,7 @@ impl<'a> Steps<'_, 'a> {
     /// replica.
     pub(super) fn replace_in_place(&mut self, pass: &mut Pass<'a>) {
         let service = self.service;
-        // A former sidecar may be surplus, and has been counted then.
+        // A previous sidecar that is removed as surplus has been counted already.
         let (together, alone): (Vec<&OutgoingReplica<'_>>, Vec<_>) =
             service.outgoing.iter().filter(|o| !self.has_removed(o.replica)).partition(|o| {
                 self.follows(o.replica) || self.is_replaced_with_main(pass, o.replica)

@@ -164,8 +164,8 @@ impl Transaction<'_> {
         };
     }
 
-    /// Ends the waits of a deleted deployment for its lost volumes, if it has given them up. Those
-    /// of other deployments go on.
+    /// Ends the waits of a deleted deployment for its lost volumes, if it has given them up. Other
+    /// deployments keep waiting.
     pub(super) fn give_up_losses(&mut self, name: &DeploymentName, has_deleted_volumes: bool) {
         if !self.state.follows(Rules::V0_1_4) {
             return self.stop_awaiting_restore(|volume| volume.deployment == *name);

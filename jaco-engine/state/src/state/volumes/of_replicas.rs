@@ -191,7 +191,7 @@ impl State {
     }
 
     /// Lists the volumes to which the new replicas of a service go: those that its removed replicas
-    /// have left, or else those of a sidecar.
+    /// have left, or else a sidecar's.
     pub(crate) fn list_left_volumes<'a>(
         &'a self,
         deployment: &'a DeploymentName,
