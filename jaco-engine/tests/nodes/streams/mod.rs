@@ -56,6 +56,7 @@ use jaco_state::{
 use tokio::{
     io::DuplexStream,
     sync::{mpsc, watch as channel},
+    task::JoinSet,
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tonic::transport::Channel;
@@ -310,23 +311,14 @@ impl TwoNodes {
         *self.peer_link.dial.lock().unwrap() = Some(dial);
     }
 
+    /// Serves node-b on the test's own runtime. A paused clock would not wait for another one.
     fn serve_remote(&mut self, incoming: mpsc::Receiver<DuplexStream>, member: PeerIdentity) {
-        let serves = CancellationToken::new();
-        let remote = self.remote.clone();
-        let ended = serves.clone();
-        // The runtime is dropped as a whole, so that its connections break like those of a killed process.
-        let serving = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(1)
-            .enable_all()
-            .build()
-            .unwrap();
-        let served = remote.serve(rpc::from_member(incoming, member), CancellationToken::new());
-        serving.spawn(served);
-        tokio::spawn(async move {
-            ended.cancelled().await;
-            serving.shutdown_background();
-        });
-        self.remote_stop = Some(serves);
+        let cut = CancellationToken::new();
+        let (dial, relayed) = mpsc::channel(1);
+        let connections = rpc::from_member(relayed, member);
+        tokio::spawn(self.remote.clone().serve(connections, self.stop.clone()));
+        tokio::spawn(cut.clone().run_until_cancelled_owned(relay_connections(incoming, dial)));
+        self.remote_stop = Some(cut);
     }
 
     /// Disconnects node-b and breaks its connections.
@@ -357,6 +349,20 @@ impl Drop for TwoNodes {
         self.stop.cancel();
         self.disconnect_remote();
     }
+}
+
+/// Passes connections on to `dial`. Dropping the future breaks them all, as a killed process would.
+async fn relay_connections(
+    mut incoming: mpsc::Receiver<DuplexStream>,
+    dial: mpsc::Sender<DuplexStream>,
+) {
+    let mut relays = JoinSet::new();
+    while let Some(mut caller) = incoming.recv().await {
+        let (mut callee, accepted) = tokio::io::duplex(64 * 1024);
+        dial.send(accepted).await.unwrap();
+        relays.spawn(async move { tokio::io::copy_bidirectional(&mut caller, &mut callee).await });
+    }
+    relays.join_all().await;
 }
 
 fn member(cluster: ClusterId, node: &str, number: u64) -> PeerIdentity {

@@ -54,7 +54,6 @@ pub fn from_member(
     accept_from(Peer::Remote { address, certificate: Some(member) }, incoming)
 }
 
-/// Accepts connections inside the process, all from this peer.
 /// Accepts connections that this process makes on behalf of people at these addresses. They need a token, like remote ones.
 pub fn from_visitors(
     visitors: mpsc::Receiver<(std::net::SocketAddr, mpsc::Receiver<DuplexStream>)>,
@@ -64,6 +63,7 @@ pub fn from_visitors(
     })
 }
 
+/// Accepts connections inside the process, all from this peer.
 fn accept_from(
     peer: Peer,
     incoming: mpsc::Receiver<DuplexStream>,
