@@ -84,9 +84,9 @@ impl<'a> Steps<'_, 'a> {
         let service = self.service;
         // A previous sidecar that is removed as surplus has been counted already.
         let (together, alone): (Vec<&OutgoingReplica<'_>>, Vec<_>) =
-            service.outgoing.iter().filter(|o| !self.has_removed(o.replica)).partition(|o| {
-                self.follows(o.replica) || self.is_replaced_with_main(pass, o.replica)
-            });
+            service.outgoing.iter().filter(|o| !self.removed.contains(&o.replica.id)).partition(
+                |o| self.follows(o.replica) || self.is_replaced_with_main(pass, o.replica),
+            );
         for outgoing in together {
             self.left -= 1;
             if !self.follows(outgoing.replica) {

@@ -33,6 +33,8 @@ struct Steps<'s, 'a> {
     service: &'s ServiceInput<'a>,
     counters: &'s ReplacementCounters<'a>,
     actions: Vec<Action>,
+    /// The replicas that these actions remove.
+    removed: BTreeSet<ReplicaId>,
     desired: u32,
     /// The reason why a replica could not be placed.
     unplaced: Option<String>,
@@ -66,6 +68,7 @@ pub(super) fn steps<'a>(
         service,
         counters,
         actions: Vec::new(),
+        removed: BTreeSet::new(),
         desired: service.desired(pass.state),
         unplaced: None,
         unaddressed: None,
@@ -169,16 +172,11 @@ impl<'a> Steps<'_, 'a> {
 
     fn remove(&mut self, replica: &ReplicaId) {
         self.actions.push(Action::Remove { replica: replica.clone() });
-    }
-
-    /// Returns whether the steps of this service remove a replica.
-    fn has_removed(&self, replica: &Replica) -> bool {
-        let removes = |a: &Action| matches!(a, Action::Remove { replica: id } if *id == replica.id);
-        self.actions.iter().any(removes)
+        self.removed.insert(replica.clone());
     }
 
     fn is_removed(&self, replica: &Replica) -> bool {
-        self.has_removed(replica) || self.changed_mains.removes(replica)
+        self.removed.contains(&replica.id) || self.changed_mains.removes(replica)
     }
 
     /// Returns the maximum number of replicas to replace at the same time.
