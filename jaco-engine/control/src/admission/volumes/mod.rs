@@ -10,6 +10,7 @@ pub(super) mod commands;
 pub(super) mod comparison;
 pub(super) mod databases;
 mod delivery;
+mod exchange;
 pub(super) mod history;
 mod installed_data;
 mod inventory;
