@@ -105,7 +105,10 @@ pub use volumes::transfers::unbind_from_paths;
 pub(crate) use volumes::transfers::unbind_from_replaced_paths;
 pub use volumes::transfers::{DataGroup, misses_volume};
 pub use volumes::{DataLoss, Disposal, RestoreCheck, StorageCondition, VolumeRecord};
-pub use volumes::{ServiceInForce, host_path_name, is_host_path, key_in_revision};
+pub use volumes::{
+    ServiceInForce, host_path_name, is_anonymous_name, is_host_path, key_in_revision,
+    parse_anonymous_id,
+};
 
 /// The row that exists once a cluster is initialised.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use jaco_model::{
 };
 use jaco_state::{
     command::{AdoptVolumes, Command, ForgetVolume, NoteVolumes, VolumeRemoval},
-    state::{State, StorageCondition, VolumeRecord, is_host_path},
+    state::{State, StorageCondition, VolumeRecord, is_anonymous_name, is_host_path},
 };
 
 use crate::admission::{Inventories, NodeInventory, permit_change};
@@ -102,7 +102,7 @@ pub(crate) fn adopt_volumes(
         permit_change(who, &known.volume.deployment)?;
         let name = &known.volume.name;
         let deployment = &known.volume.deployment;
-        if (is_host_path(name) || name.starts_with("jaco.")) && known.volume.node != node.id {
+        if (is_host_path(name) || is_anonymous_name(name)) && known.volume.node != node.id {
             let hint = format!("`jaco volume move {id} --to {}` moves it", node.name);
             let kind = if is_host_path(name) { "a directory of its node" } else { "anonymous" };
             return Err(ApiError::new(

@@ -13,7 +13,8 @@ use jaco_model::{
 use super::{
     leftovers::{FormerData, detach_standing_copies},
     owners,
-    records::{check_node, select},
+    records::check_node,
+    selection::select,
     trash,
 };
 use crate::{

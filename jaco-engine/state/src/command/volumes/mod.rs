@@ -10,6 +10,7 @@ pub(super) mod leftovers;
 pub(super) mod owners;
 pub(super) mod records;
 pub(super) mod removal;
+mod selection;
 pub(super) mod transfers;
 pub(super) mod trash;
 

@@ -3,7 +3,7 @@
 use jaco_model::model::{DeploymentName, StorageName, Volume, VolumeCopy};
 
 use super::records::name_volumes;
-use crate::state::{Rules, Transaction, VolumeRecord, is_host_path};
+use crate::state::{Rules, Transaction, VolumeRecord, is_anonymous_name, is_host_path};
 
 /// Passes on the abandoned volumes that a deployment has owned, or to which it writes.
 pub(in crate::command) fn settle_owners(tx: &mut Transaction<'_>, name: &DeploymentName) {
@@ -15,7 +15,7 @@ pub(in crate::command) fn settle_owners(tx: &mut Transaction<'_>, name: &Deploym
     let services = state.active_revision(name).into_iter().flat_map(|r| r.services.values());
     let written = Vec::from_iter(services.flat_map(|service| service.schedule.written_data()));
     // Nobody else can name an anonymous volume, and some deployments have thousands.
-    let named = state.volume_records().filter(|record| !record.volume.name.starts_with("jaco."));
+    let named = state.volume_records().filter(|record| !is_anonymous_name(&record.volume.name));
     for record in named {
         if record.volume.deployment == *name || written.contains(&&record.volume.name) {
             pass_on(tx, record);

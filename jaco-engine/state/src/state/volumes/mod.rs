@@ -18,9 +18,9 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_model::model::{
     CopyId, DeploymentName, DeploymentPhase, Digest, DirectoryIdentity, FILE_VOLUME_PREFIX,
-    Identity, Lineage, NodeId, NodeName, Replica, ResourceName, ServiceName, StorageName,
-    Timestamp, Volume, VolumeId, VolumeKind, VolumeName, directory_of_key, transferred_volume_name,
-    volume_location,
+    Identity, Lineage, NodeId, NodeName, Replica, ReplicaId, ResourceName, ServiceName,
+    StorageName, Timestamp, Volume, VolumeId, VolumeKind, VolumeName, directory_of_key,
+    transferred_volume_name, volume_location,
 };
 
 use super::State;
@@ -213,6 +213,19 @@ pub fn is_host_path(name: &str) -> bool {
     volume_location(name) != name
 }
 
+/// Returns whether a name in the engine belongs to an anonymous volume.
+pub fn is_anonymous_name(name: &str) -> bool {
+    name.starts_with("jaco.")
+}
+
+/// Returns the replica and the mount path in the id of an anonymous volume, such as
+/// `shop/db.1:/data`. Its row goes with its node, and backups record only the id.
+pub fn parse_anonymous_id(id: &VolumeId) -> Option<(ReplicaId, &str)> {
+    let (owner, path) = id.split_once(':')?;
+    let replica = owner.replace('/', ".").parse().ok()?;
+    Some((replica, path))
+}
+
 /// Returns the name by which the manifest of a revision knows a volume: its relative path, or its key.
 pub fn key_in_revision(revision: &StoredRevision, name: &StorageName) -> Option<String> {
     let mut paths = revision.services.values().flat_map(|s| s.schedule.relative_paths());
@@ -340,7 +353,7 @@ impl State {
             VolumeKind::File
         } else if key.starts_with(['.', '~']) {
             VolumeKind::Directory
-        } else if key.contains(':') || name.starts_with("jaco.") {
+        } else if key.contains(':') || is_anonymous_name(name) {
             VolumeKind::Anonymous
         } else if self.services_in_force().any(is_network) {
             VolumeKind::Network

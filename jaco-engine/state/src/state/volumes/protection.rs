@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use jaco_model::model::{
     AnonymousPolicies, BackupPolicy, BackupRetention, CopyPolicy, DeploymentName, Lineage,
-    ServiceName, StorageName, Volume, VolumeRef,
+    ReplicaId, ServiceName, StorageName, Volume, VolumeRef,
 };
 
 use crate::state::{Rules, State, StoredRevision, VolumeRecord};
@@ -197,8 +197,14 @@ impl State {
         }
 
         let row = self.anonymous_volumes_of(owner).find(|row| row.name == *name)?;
-        let find = |path| self.protection(owner, &name_anonymous_rule(&row.replica.service, path));
-        find(Some(&row.path)).or_else(|| find(None)).map(|rule| &rule.policy)
+        self.find_anonymous_rule(&row.replica, &row.path)
+    }
+
+    /// Returns the rules for the anonymous volume of a replica at a path, whether or not it exists.
+    pub fn find_anonymous_rule(&self, replica: &ReplicaId, path: &str) -> Option<&CopyPolicy> {
+        let ReplicaId { deployment, service, .. } = replica;
+        let find = |path| self.protection(deployment, &name_anonymous_rule(service, path));
+        find(Some(path)).or_else(|| find(None)).map(|rule| &rule.policy)
     }
 
     /// Returns the deployment to which a volume passes, because that writes to it and its owner no

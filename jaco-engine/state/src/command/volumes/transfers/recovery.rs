@@ -1,6 +1,6 @@
 //! Switches services to a backup or a standing copy, whether or not their node responds.
 
-use jaco_model::model::{Node, NodeId, ReplicaId, TransferPhase, VolumeId, VolumeRef};
+use jaco_model::model::{Node, NodeId, TransferPhase, VolumeRef};
 
 use super::{fail, reject, switch};
 use crate::{
@@ -8,14 +8,14 @@ use crate::{
         rejection::Rejection,
         volumes::{
             leftovers,
-            records::{remove_users, remove_waiting_replicas},
+            selection::{remove_users, remove_waiting_replicas},
         },
     },
     scheduler::{
         failover::{find_assumed_loss, find_outage, plan_failover},
         lost::FENCE_MARGIN,
     },
-    state::{ReplicaVolume, Rules, Transaction, Transfer, TransferOperation},
+    state::{ReplicaVolume, Rules, Transaction, Transfer, TransferOperation, parse_anonymous_id},
 };
 
 /// Ends the other restores of a whole application when one fails or is cancelled, so that its
@@ -186,12 +186,4 @@ fn attach_anonymous_volume(tx: &mut Transaction<'_>, volume: &VolumeRef, node: N
         node,
     });
     tx.put_replica_volumes(&replica, rows);
-}
-
-/// Returns the replica and the mount path in the id of an anonymous volume, such as
-/// `shop/db.1:/data`. The volume's row has gone with its node, and backups record only the id.
-fn parse_anonymous_id(id: &VolumeId) -> Option<(ReplicaId, &str)> {
-    let (owner, path) = id.split_once(':')?;
-    let replica = owner.replace('/', ".").parse().ok()?;
-    Some((replica, path))
 }

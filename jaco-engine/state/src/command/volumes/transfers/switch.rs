@@ -20,7 +20,7 @@ use crate::{
         volumes::{
             data_loss,
             leftovers::{self, FormerData},
-            records,
+            records, selection,
         },
     },
     scheduler::transfers::refuse_target,
@@ -219,7 +219,7 @@ pub(super) fn move_group(
             ..old
         };
         tx.put_volume_record(record.clone());
-        records::select(tx, &record);
+        selection::select(tx, &record);
     }
 
     consume_copy(tx, transfer);
