@@ -214,7 +214,8 @@ impl<'a> RequestedManifest<'a> {
             .any(|path| !path.read_only || !matches!(path.proposal, PathProposal::Copy(_)));
         let has_stored = !paths.is_empty()
             && state.volumes().any(|volume| volume.deployment == *self.deployment());
-        may_store || has_stored || !volumes.is_empty()
+        let has_anonymous = state.anonymous_volumes_of(self.deployment()).next().is_some();
+        may_store || has_stored || has_anonymous || !volumes.is_empty()
     }
 
     /// Returns whether it declares a volume that its deployment does not have yet.

@@ -28,7 +28,8 @@ async fn a_limited_token_reaches_neither_the_backups_nor_the_trash_of_a_namesake
         assert!(export.unwrap().download().await.is_err());
     };
     assert_fenced().await;
-    shop.deploy(&successor).await;
+    let applied = shop.deploy(&successor).await;
+    assert!(!format!("{applied:?}").contains("jaco volume restore"), "{applied:?}");
     assert_fenced().await;
 
     // Its own backups are not fenced, and an unlimited token has all.

@@ -143,11 +143,16 @@ impl<'a> Observer<'a> {
         let Volume { name: data, deployment, .. } = &*self.record.volume;
         let Some(active) = self.state.active_revision(deployment) else { return Vec::new() };
 
+        let row = self.state.anonymous_volumes_of(deployment).find(|row| row.name == *data);
+
         let mut resting = Vec::new();
         for (name, planned) in &active.services {
-            if planned.schedule.written_data().contains(&data) {
+            let schedule = &planned.schedule;
+            let own = row.filter(|row| row.replica.service == *name && !schedule.covers(&row.path));
+            if own.is_some() || schedule.written_data().contains(&data) {
+                let anonymous_path = own.map(|row| &row.path);
                 let applied_at = active.at;
-                resting.push(WritingService { name, planned, anonymous_path: None, applied_at });
+                resting.push(WritingService { name, planned, anonymous_path, applied_at });
             }
         }
         resting

@@ -1,6 +1,8 @@
 //! Keeps the data of a deleted deployment from whoever gets its name next.
 
-use jaco_model::model::{DeploymentName, Lineage, Principal, Timestamp, VolumeBackup, VolumeCopy};
+use jaco_model::model::{
+    DeploymentName, Lineage, Principal, Timestamp, VolumeBackup, VolumeBackupStatus, VolumeCopy,
+};
 use jaco_state::state::State;
 
 /// Returns whether a caller who may change a deployment may also read data that it had at a time.
@@ -39,6 +41,16 @@ pub(crate) fn may_read_backup(state: &State, who: &Principal, backup: &VolumeBac
         let data = backup.lineages.of(&stored.volume.name);
         may_read(state, who, &stored.volume.deployment, &data, Some(backup.taken_at))
     })
+}
+
+/// Returns the same for the last backup that the state has recorded for a volume.
+pub(super) fn may_read_last_backup(
+    state: &State,
+    who: &Principal,
+    status: &VolumeBackupStatus,
+) -> bool {
+    let owner = &status.volume.deployment;
+    status.lineage.as_ref().is_none_or(|data| may_read(state, who, owner, data, status.taken_at))
 }
 
 /// Returns whether a copy is not just an earlier namesake's.

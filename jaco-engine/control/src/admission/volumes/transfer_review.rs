@@ -108,7 +108,9 @@ impl TransferReview<'_> {
 
         let message = describe_left_out(restored, &others);
         let first = backups.first().and_then(|backup| backup.volumes.first());
-        if first.is_some_and(|stored| stored.volume.id != restored[0].id) {
+        let is_other =
+            |stored: &VolumeRef| stored.id != restored[0].id && stored.name != restored[0].name;
+        if first.is_some_and(|stored| is_other(&stored.volume)) {
             // The caller has asked for one volume under another name.
             return self.warn(message, "restore these too before the data is used");
         }

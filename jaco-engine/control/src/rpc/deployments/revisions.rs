@@ -68,8 +68,12 @@ impl ReviewedCommand {
             .and_then(|active| open_definition(state, keyring, name, active).ok());
         let changes_volumes =
             active.as_ref().is_none_or(|active| active.volumes != document.volumes);
+        let may_leave_anonymous = state
+            .anonymous_volumes_of(name)
+            .any(|row| !document.services.contains_key(&row.replica.service));
+        let adds_writers = || WriterChange::new(state, active.as_ref(), &document).adds_writers();
         let mut facts = StorageFacts::default();
-        if changes_volumes || WriterChange::new(state, active.as_ref(), &document).adds_writers() {
+        if changes_volumes || may_leave_anonymous || adds_writers() {
             let query = VolumeQuery { deployment: Some(name.clone()), measure: false };
             facts.inventories =
                 Some(inventories::ask_nodes(api, &membership, &query).boxed().await);

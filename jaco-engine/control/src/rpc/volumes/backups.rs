@@ -14,7 +14,11 @@ use jaco_model::{
     },
     pb,
 };
-use jaco_state::{command::RecordBackupChange, state::State, version_gate::OutdatedMembers};
+use jaco_state::{
+    command::RecordBackupChange,
+    state::{State, parse_anonymous_id},
+    version_gate::OutdatedMembers,
+};
 use tokio::time::timeout;
 
 use super::data::{BackupListQuery, VolumeData, reach_volume_data};
@@ -62,6 +66,20 @@ pub(super) struct BackupSubject {
     pub(super) name: StorageName,
 }
 
+impl BackupSubject {
+    /// Keeps the backups of the volume that a request calls `id`.
+    pub(super) fn select(&mut self, id: &str, backups: &mut Vec<VolumeBackup>) {
+        // An anonymous volume gets another id from each replica that inherits it.
+        let is_previous_id = self.name == id && parse_anonymous_id(&id.into()).is_some();
+        let newest = backups.iter().rev().find_map(|backup| backup.find_volume(id));
+        if let Some(stored) = newest.filter(|_| is_previous_id) {
+            self.name.clone_from(&stored.volume.name);
+        }
+        backups
+            .retain(|backup| backup.find_volume(id).or(backup.find_volume(&self.name)).is_some());
+    }
+}
+
 pub(super) fn identify(state: &State, id: &str) -> Result<BackupSubject, ApiError> {
     let known = state
         .volume_records()
@@ -69,6 +87,10 @@ pub(super) fn identify(state: &State, id: &str) -> Result<BackupSubject, ApiErro
     if let Some(record) = known {
         let volume = &record.volume;
         return Ok(BackupSubject { owner: volume.deployment.clone(), name: volume.name.clone() });
+    }
+
+    if let Some(lost) = state.list_awaited_volumes().find(|volume| volume.id == id) {
+        return Ok(BackupSubject { owner: lost.deployment.clone(), name: lost.name.clone() });
     }
 
     // Only the id tells the owner of a deleted volume.
@@ -103,15 +125,13 @@ async fn list_of_volume(
     who: &Principal,
     id: &str,
 ) -> Result<VolumeBackupList, ApiError> {
-    let BackupSubject { owner, name } = identify(state, id)?;
-    if !VisibleDeployments::of(who).includes(&owner) {
+    let mut subject = identify(state, id)?;
+    if !VisibleDeployments::of(who).includes(&subject.owner) {
         return Ok(VolumeBackupList::default());
     }
 
-    let mut found = read_repositories(api, state, &[owner.to_string()]).await;
-    found
-        .backups
-        .retain(|backup| backup.find_volume(id).is_some() || backup.find_volume(&name).is_some());
+    let mut found = read_repositories(api, state, &[subject.owner.to_string()]).await;
+    subject.select(id, &mut found.backups);
     Ok(found)
 }
 

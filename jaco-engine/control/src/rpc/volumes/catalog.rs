@@ -11,7 +11,7 @@ use jaco_model::{
 };
 use jaco_state::state::State;
 
-use super::backups::{BackupSubject, identify, read_reachable_repositories};
+use super::backups::{identify, read_reachable_repositories};
 use crate::{
     admission::{
         BackupHistory, choose_default_backup, find_current_data, may_read_backup, permit_change,
@@ -72,7 +72,8 @@ impl<'a> BackupCatalog<'a> {
         query: &BackupQuery<'_>,
     ) -> Result<ChosenBackup, ApiError> {
         let Self { api, state, who, .. } = *self;
-        let BackupSubject { owner, name } = identify(state, query.volume)?;
+        let mut subject = identify(state, query.volume)?;
+        let owner = subject.owner.clone();
         permit_change(who, &owner)?;
 
         if !self.lists.contains_key(&owner) {
@@ -80,11 +81,9 @@ impl<'a> BackupCatalog<'a> {
             self.lists.insert(owner.clone(), found);
         }
         let mut found = self.lists[&owner].clone();
-        found.backups.retain(|backup| {
-            backup.find_volume(query.volume).or(backup.find_volume(&name)).is_some()
-                && may_read_backup(state, who, backup)
-        });
-        choose_among(state, who, query, name, found)
+        found.backups.retain(|backup| may_read_backup(state, who, backup));
+        subject.select(query.volume, &mut found.backups);
+        choose_among(state, who, query, subject.name, found)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests sequences of ordinary commands that could delete data, on real files.
 
 mod advice;
+mod any_service;
 mod applications;
 mod backups;
 mod commits;

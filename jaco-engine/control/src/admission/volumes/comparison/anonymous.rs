@@ -1,17 +1,18 @@
 //! Finds anonymous volumes that would stay behind. They belong to the replicas of one service, so
 //! no other service, and no other kind of replica, gets them.
 
+use std::collections::BTreeMap;
+
 use jaco_model::model::{Hazard, ServiceName, image_repository};
-use jaco_state::state::{DataHistory, DataWriter};
+use jaco_state::state::{DataHistory, DataWriter, is_anonymous_name};
 
 use super::{Comparison, Finding, global::find_global};
-use crate::admission::volumes::{access::DataAccess, databases::is_database_writer};
+use crate::admission::volumes::access::DataAccess;
 
 impl Comparison<'_> {
     pub(super) fn find_left_anonymous_volumes(&self) -> Vec<Finding> {
         let mut findings = self.check_covered_and_removed();
-        let own = self.state.data_histories().filter(|history| self.is_own_anonymous(history));
-        for history in own.filter(|_| !self.is_preview()) {
+        for history in self.list_anonymous_histories().filter(|_| !self.is_preview()) {
             findings.extend(if self.would_be_missed(&history.volume.name) {
                 self.check_heir(history)
             } else {
@@ -43,17 +44,19 @@ impl Comparison<'_> {
         findings
     }
 
-    /// Returns whether a history is the last one of an anonymous volume of the deployment.
-    fn is_own_anonymous(&self, history: &DataHistory) -> bool {
-        let volume = &history.volume;
-        volume.deployment == *self.deployment
-            && volume.name.starts_with("jaco.")
-            && self.state.find_last_history(&volume.name) == Some(history)
+    /// Lists the last history of each anonymous volume that the deployment has had.
+    fn list_anonymous_histories(&self) -> impl Iterator<Item = &DataHistory> {
+        let mut own = Vec::from_iter(self.state.data_histories().filter(|history| {
+            history.volume.deployment == *self.deployment && is_anonymous_name(&history.volume.name)
+        }));
+        own.sort_by_key(|history| history.position);
+        let by_name = own.into_iter().map(|history| (&history.volume.name, history));
+        BTreeMap::from_iter(by_name).into_values()
     }
 
-    /// Finds a database that returns after its unused volume has left with its node.
+    /// Finds a service that returns after its unused volume has left with its node.
     fn check_given_up(&self, history: &DataHistory) -> Option<Finding> {
-        let writer = history.writers.last().filter(|writer| is_database_writer(writer))?;
+        let writer = history.writers.last().filter(|_| !history.policy.is_disposable)?;
         let own = Some(&writer.service).filter(|own| self.next.services.contains_key(*own));
         let service = own.or_else(|| self.find_renamed(writer))?;
         let (schedule, _) = &self.next.services[service];
@@ -65,7 +68,7 @@ impl Comparison<'_> {
         }
 
         let id = &history.volume.id;
-        let hint = self.suggest_recovery(id)?;
+        let hint = self.suggest_recovery_of(history)?;
         let message = format!("{service} starts empty, although its data has been in {id}");
         Some(Finding::Harm(Hazard::VolumeDetached, message, hint))
     }
@@ -89,8 +92,9 @@ impl Comparison<'_> {
         let id = &history.volume.id;
         let message =
             format!("{heir} {change}, so it would start without the anonymous volume {id}");
-        let hint = "first fill a named volume with `jaco volume clone`, and mount that";
-        Some(Finding::new(is_database_writer(writer), Hazard::VolumeDetached, message, hint))
+        let hint = "first mount a named volume at another path, and fill it with `jaco volume \
+                    clone`; then move that mount to the path of the data";
+        Some(Finding::new(true, Hazard::VolumeDetached, message, hint))
     }
 
     /// Says why the replicas of a service are no longer those that have its anonymous volumes.

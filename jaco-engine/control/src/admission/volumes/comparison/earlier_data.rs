@@ -4,14 +4,16 @@ use jaco_model::model::{
     CopyRole, DeploymentName, Hazard, Identity, StorageName, VolumeCopy, VolumeKind, VolumeRef,
     image_repository,
 };
-use jaco_state::state::{DataHistory, DataWriter, VolumeRecord, is_host_path};
+use jaco_state::state::{DataHistory, DataWriter, VolumeRecord, is_anonymous_name, is_host_path};
 
 use super::{Comparison, Finding, tell_apart};
 use crate::admission::{
     VisibleDeployments,
     volumes::{
-        access::DataAccess, databases::has_database_files, inventory::FoundVolume,
-        owners::may_read_copy,
+        access::DataAccess,
+        databases::has_database_files,
+        inventory::FoundVolume,
+        owners::{may_read_copy, may_read_last_backup},
     },
 };
 
@@ -126,7 +128,7 @@ impl<'a> Comparison<'a> {
              was moved"
         );
         let hint = self
-            .suggest_recovery(&last.volume.id)
+            .suggest_recovery_of(last)
             .unwrap_or_else(|| "check or empty the directory first".to_owned());
         Some(Finding::new(true, Hazard::VolumeDetached, message, hint))
     }
@@ -168,7 +170,7 @@ impl<'a> Comparison<'a> {
             last.node
         );
         let hint = self
-            .suggest_recovery(&last.volume.id)
+            .suggest_recovery_of(last)
             .unwrap_or_else(|| format!("if the host of {} still exists, join it again", last.node));
         Some(Finding::new(true, Hazard::VolumeDetached, message, hint))
     }
@@ -198,24 +200,35 @@ impl<'a> Comparison<'a> {
         deleter.is_some() && deleter == self.who.map(|who| &who.identity)
     }
 
-    /// Names the command that brings back a volume that is gone, if there is one.
-    pub(super) fn suggest_recovery(&self, id: &str) -> Option<String> {
+    /// Names the command that brings back a volume that is gone, if there is one. `volume` is its id
+    /// or its name.
+    fn suggest_recovery(&self, volume: &str) -> Option<String> {
         let is_readable =
-            |copy: &VolumeCopy| self.who.is_none_or(|who| may_read_copy(self.state, who, copy));
-        let copies = || {
-            self.state.copies().filter(|copy| copy.find_volume(id).is_some() && is_readable(copy))
-        };
-        if copies().any(|copy| copy.role == CopyRole::Trash) {
+            |copy: &&VolumeCopy| self.who.is_none_or(|who| may_read_copy(self.state, who, copy));
+        let readable = self.state.copies().filter(is_readable);
+        let copies =
+            Vec::from_iter(readable.filter_map(|copy| Some((copy, &copy.find_volume(volume)?.id))));
+        if let Some((_, id)) = copies.iter().find(|(copy, _)| copy.role == CopyRole::Trash) {
             return Some(format!("`jaco volume undelete {id}` brings it back from the trash"));
         }
-        if let Some(VolumeCopy { id: copy, .. }) = copies().find(|copy| copy.is_listed()) {
-            return Some(format!("`jaco volume restore {id} --copy {copy}` brings it back"));
+        if let Some((copy, id)) = copies.iter().find(|(copy, _)| copy.is_listed()) {
+            return Some(format!("`jaco volume restore {id} --copy {}` brings it back", copy.id));
         }
+
         // The repositories may not have answered in time.
-        let mut statuses = self.state.backup_statuses();
-        let is_recorded = statuses.any(|own| own.volume.id == id && own.taken_at.is_some());
-        (is_recorded || self.facts.backed_up.contains(id))
-            .then(|| format!("`jaco volume restore {id}` brings its last backup back"))
+        let recorded = self.state.backup_statuses().find(|status| {
+            (status.volume.id == volume || status.volume.name == volume)
+                && status.taken_at.is_some()
+                && self.who.is_none_or(|who| may_read_last_backup(self.state, who, status))
+        });
+        let id = recorded.map(|status| &status.volume.id).or(self.facts.backed_up.get(volume))?;
+        Some(format!("`jaco volume restore {id}` brings its last backup back"))
+    }
+
+    /// Does the same for the data of a history. Its copies and backups may have an earlier id.
+    pub(super) fn suggest_recovery_of(&self, history: &DataHistory) -> Option<String> {
+        let VolumeRef { id, name, .. } = &history.volume;
+        self.suggest_recovery(id).or_else(|| self.suggest_recovery(name))
     }
 
     fn is_left_unused(&self, name: &StorageName) -> bool {
@@ -294,7 +307,7 @@ impl<'a> Comparison<'a> {
                     format!("mount it as before, and run `jaco volume restore {earlier}`")
                 }
                 None if self.state.volume(&history.volume.name).is_some() => return None,
-                None => self.suggest_recovery(earlier)?,
+                None => self.suggest_recovery_of(history)?,
             };
             let message = format!(
                 "{id} starts empty, although {} has had its data in {}",
@@ -421,7 +434,7 @@ impl<'a> Comparison<'a> {
         let name = &record.volume.name;
         let (schedule, _) = &self.next.services[access.service];
         let is_path = schedule.relative_paths().any(|(volume, _)| *volume == access.name_storage());
-        if is_path || is_host_path(name) || name.starts_with("jaco.") {
+        if is_path || is_host_path(name) || is_anonymous_name(name) {
             return "mount it as before, or fill the new volume with `jaco volume clone`"
                 .to_owned();
         }

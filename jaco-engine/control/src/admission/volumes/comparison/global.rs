@@ -9,7 +9,6 @@ use jaco_state::scheduler::constraint::Constraint;
 use super::{Comparison, Finding};
 use crate::admission::volumes::{
     access::{DataAccess, DataRoot},
-    databases::has_database_files,
     list_names,
 };
 
@@ -72,7 +71,6 @@ impl Comparison<'_> {
             list_names(others),
         );
         let hint = "a global service has its own volume on each node; give it one replica instead";
-        let is_database = has_database_files(self.next, access, self.facts.inventories.as_ref());
-        Some(Finding::new(is_database, Hazard::VolumeDetached, message, hint))
+        Some(Finding::new(true, Hazard::VolumeDetached, message, hint))
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use jaco_model::model::{CopyPolicy, DeploymentDefinition, Hazard, StorageName, VolumeRef};
-use jaco_state::state::{VolumeRecord, find_retention_rule, keeps_fewer};
+use jaco_state::state::{VolumeRecord, find_retention_rule, keeps_fewer, parse_anonymous_id};
 
 use super::{Comparison, Finding};
 
@@ -41,21 +41,25 @@ impl Comparison<'_> {
         findings
     }
 
-    /// Checks the anonymous volumes that their services keep. One replica stands for all.
+    /// Checks the anonymous volumes that their services keep or await. One replica stands for all.
     fn check_anonymous_rules(&self) -> Vec<Finding> {
+        let rows = self.state.anonymous_volumes_of(self.deployment);
+        let records = rows.filter_map(|row| self.find_valuable(&row.name));
+        let existing = records.map(|record| self.state.volume_ref(record));
+        let awaited = self.state.list_awaited_volumes();
+        let awaited = awaited.filter(|volume| volume.deployment == *self.deployment).cloned();
+
         let mut seen = BTreeSet::new();
         let mut findings = Vec::new();
-        for row in self.state.anonymous_volumes_of(self.deployment).filter(|_| !self.is_preview()) {
-            let service = &row.replica.service;
-            let Some((schedule, _)) = self.next.services.get(service) else { continue };
-            let Some(record) = self.find_valuable(&row.name) else { continue };
-            if schedule.covers(&row.path) || !seen.insert((service, &row.path)) {
+        for volume in existing.chain(awaited).filter(|_| !self.is_preview()) {
+            let Some((replica, path)) = parse_anonymous_id(&volume.id) else { continue };
+            let Some((schedule, _)) = self.next.services.get(&replica.service) else { continue };
+            if schedule.covers(path) || !seen.insert((replica.service.clone(), path.to_owned())) {
                 continue;
             }
 
-            let volume = self.state.volume_ref(record);
-            let old = self.state.own_policy(self.deployment, &row.name);
-            let new = schedule.anonymous_policies.find(&row.path).cloned().unwrap_or_default();
+            let old = self.state.find_anonymous_rule(&replica, path).cloned().unwrap_or_default();
+            let new = schedule.anonymous_policies.find(path).cloned().unwrap_or_default();
             findings.extend(self.check_retention(&volume, &old, &new));
             findings.extend(self.check_losses(&volume, &old, &new));
         }
