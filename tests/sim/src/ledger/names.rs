@@ -1,11 +1,16 @@
 //! Gives data the same name in the ledger, whatever its deployment and its storage are called. Pure.
 
 use jaco_model::model::{Mount, MountSource, PATH_VOLUME_PREFIX};
+use jaco_state::state::{is_anonymous_name, parse_anonymous_id};
 
-/// Ends the name of a deployment or a volume that was renamed.
+/// Ends the name of a deployment, a service or a volume that was renamed.
 pub(crate) const RENAMED: &str = "-2";
 /// Ends the name of a deployment whose files are a copy of another one's.
 pub(crate) const COPIED: &str = "-copy";
+/// The first name of a database's service.
+pub(crate) const DATABASE: &str = "db";
+/// The path of a database's tables in its container.
+pub(crate) const TABLES_PATH: &str = "/data";
 /// The path of a cache in its container. Nobody misses its files.
 pub(crate) const CACHE_PATH: &str = "/cache";
 
@@ -15,8 +20,14 @@ pub(crate) fn to_application(deployment: &str) -> &str {
     original.unwrap_or(deployment)
 }
 
-/// Returns the id that a volume has under the first name of its deployment.
+/// Returns the id that a volume has under the first name of its deployment. An anonymous volume
+/// is named after its path, like the others.
 pub(crate) fn to_ledger_id(volume: &str) -> String {
+    if let Some((replica, path)) = parse_anonymous_id(&volume.into()) {
+        let suffix = if replica.service.as_str().ends_with(RENAMED) { RENAMED } else { "" };
+        return format!("{}{path}{suffix}", to_application(replica.deployment.as_str()));
+    }
+
     let (deployment, key) = volume.split_once('/').unwrap_or((volume, ""));
     format!("{}/{key}", to_application(deployment))
 }
@@ -35,9 +46,10 @@ pub(super) fn identify<'a>(application: &str, mount: &'a Mount) -> Option<(Strin
             Some((format!("{application}/.{target}"), path))
         }
         MountSource::Volume { name, .. } => {
+            let is_of_renamed = is_anonymous_name(name) && name.contains(&format!("{RENAMED}."));
             let id = if name.starts_with(PATH_VOLUME_PREFIX) || name.contains("_dir.") {
                 format!("{application}/.{target}")
-            } else if name.ends_with(RENAMED) {
+            } else if name.ends_with(RENAMED) || is_of_renamed {
                 format!("{application}{target}{RENAMED}")
             } else {
                 format!("{application}{target}")

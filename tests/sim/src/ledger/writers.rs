@@ -2,14 +2,14 @@
 
 use std::{collections::BTreeSet, path::PathBuf};
 
-use jaco_model::model::{Availability, Intent, Node, RevisionOrigin};
+use jaco_model::model::{Availability, Intent, Node, NodeId, RevisionOrigin};
 use jaco_raft::clock::Clock as _;
 use jaco_runtime::container::{ContainerStatus, label};
-use jaco_state::state::State;
+use jaco_state::state::{Rules, State};
 
 use super::{
     Ledger, files,
-    names::{identify, to_application, to_ledger_id},
+    names::{DATABASE, RENAMED, TABLES_PATH, identify, to_application, to_ledger_id},
 };
 use crate::{
     invariants::{Checked, require},
@@ -42,7 +42,8 @@ pub(crate) fn list_writers(site: &Site) -> Vec<Writer> {
                     volumes.push((id, site.locate_host(host).join(location)));
                 }
             }
-            let is_database = container.labels[label::SERVICE] == "db";
+            let is_database =
+                container.labels[label::SERVICE].trim_end_matches(RENAMED) == DATABASE;
             let image = engine.find_image(&container.id);
             writers.push(Writer { deployment, image, host, is_database, volumes });
         }
@@ -52,9 +53,15 @@ pub(crate) fn list_writers(site: &Site) -> Vec<Writer> {
 
 /// Lists the volumes that the active revisions call disposable.
 pub(crate) fn list_caches(state: &State) -> BTreeSet<String> {
-    let policies = state.services_in_force().flat_map(|(.., own)| &own.schedule.copy_policies);
-    let disposable = policies.filter(|(_, policy)| policy.is_disposable);
-    disposable.map(|(name, _)| to_ledger_id(&state.describe_volume(name))).collect()
+    let mut caches = Vec::new();
+    for (deployment, service, own) in state.services_in_force() {
+        let named = own.schedule.copy_policies.iter().filter(|(_, policy)| policy.is_disposable);
+        caches.extend(named.map(|(name, _)| state.describe_volume(name)));
+        if own.schedule.anonymous_policies.find(TABLES_PATH).is_some_and(|own| own.is_disposable) {
+            caches.push(format!("{deployment}/{service}.1:{TABLES_PATH}"));
+        }
+    }
+    caches.iter().map(|id| to_ledger_id(id)).collect()
 }
 
 impl Ledger {
@@ -140,7 +147,7 @@ impl Ledger {
         }
     }
 
-    /// Lets services find any data after their node has been removed by force.
+    /// Lets services find any data after their node has left, unless they wait for their own.
     fn accept_removals(&mut self, state: &State) {
         // While all daemons are down, the state has no nodes.
         if state.cluster().is_none() {
@@ -157,10 +164,17 @@ impl Ledger {
             }
         }
 
-        let homeless =
-            self.homes.extract_if(.., |_, id| state.node(*id).is_none_or(|node| is_given_up(node)));
-        for (volume, _) in homeless {
-            self.writes.open_volume(&volume);
+        // The rows of a node go when the cluster has decided about their data.
+        let has_left = |id: NodeId| {
+            let has_rows = state.volumes().any(|volume| volume.node == id);
+            state.node(id).is_none_or(|node| is_given_up(node) && !has_rows)
+        };
+        for (volume, _) in self.homes.extract_if(.., |_, id| has_left(*id)) {
+            let is_awaited =
+                state.list_awaited_volumes().any(|own| to_ledger_id(&own.id) == volume);
+            if !is_awaited || !state.follows(Rules::CURRENT) {
+                self.writes.open_volume(&volume);
+            }
             self.images.forget();
         }
     }

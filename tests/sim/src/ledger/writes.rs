@@ -103,10 +103,12 @@ impl WriteLedger {
         // The write of a clone does not stand for the original's.
         self.claims.retain(|claimed, claim| Some(*claimed) != previous || claim.volume != volume);
         self.claims.insert(write, Claim { volume: volume.to_owned(), until: None });
+        let replaced = self.mounted.insert(to_mount_point(volume), volume.to_owned());
         let expected = self.expected.entry(volume.to_owned()).or_default();
         expected.last = Some(write);
         expected.is_deleted = false;
-        self.mounted.insert(to_mount_point(volume), volume.to_owned());
+        // The rollout that has brought this volume may still be undone.
+        expected.is_open |= replaced.is_some_and(|replaced| replaced != volume);
         write
     }
 

@@ -8,7 +8,7 @@ use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 pub(super) enum Command {
     Apply,
     ApplyChanged,
-    /// Changes the database's image or volumes, or makes them disposable.
+    /// Changes the database's image, service or volumes, or makes them disposable.
     ChangeDatabase,
     /// Deploys a new build of the database.
     Release,
@@ -139,8 +139,10 @@ impl Command {
             Delete => &[Apply, Release],
             DeleteWithVolumes => &[Apply, Undelete],
             Move => &[BackUp, DeleteWithVolumes],
-            BackUp => &[RollbackWithData, DeleteWithVolumes, Restore, Update],
+            BackUp => &[RollbackWithData, DeleteWithVolumes, Restore, Update, SwitchOff],
             BackUpCluster => &[RollbackWithData, ChangeDatabase],
+            SwitchOff => &[RemoveNodeByForce, Promote, DestroyDisk],
+            RemoveNodeByForce => &[Delete, ChangeDatabase, Rollback, Repair, FollowHint],
             _ => &[],
         }
     }

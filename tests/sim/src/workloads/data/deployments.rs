@@ -8,11 +8,14 @@ use jaco_state::state::is_host_path;
 
 use super::{
     operator::{Attempt, Checked, Operator},
-    project::Project,
+    project::{Project, TableStorage},
 };
 use crate::{
     invariants::Violation,
-    ledger::{Writer, backups::DEFAULT_KEEP, files, in_a_week, list_writers, select_volumes},
+    ledger::{
+        Writer, backups::DEFAULT_KEEP, files, in_a_week, list_writers, names::to_ledger_id,
+        select_volumes,
+    },
     workloads::named,
 };
 
@@ -63,8 +66,12 @@ impl Operator<'_> {
 
     pub(super) async fn scale(&mut self) -> Checked {
         let Some(name) = self.choose_deployment() else { return Ok(Attempt::Skipped) };
-        let service = self.choose(["db", "web"]).expect("there are services");
-        let count = self.choose(0..=2).expect("there are counts");
+        let project = self.own.projects.iter().find(|project| name == project.name).cloned();
+        let project = project.expect("the deployment is a project's");
+        let service = self.choose([project.database, "web"]).expect("there are services");
+        // A second replica would have other data, and the ledger knows one database.
+        let most = if project.storage == TableStorage::Anonymous { 1 } else { 2 };
+        let count = self.choose(0..=most).expect("there are counts");
 
         self.note(format_args!("scale {name}/{service}={count}"));
         let counts = [(service.parse().expect("our names are valid"), count)].into();
@@ -113,10 +120,9 @@ impl Operator<'_> {
         }
         for key in ["data", "data-2", "./data", "wal", "uploads"] {
             let id = format!("{name}/{key}");
-            if with_volumes || volumes.iter().all(|volume| volume.id != *id) {
+            let is_gone = volumes.iter().all(|own| to_ledger_id(&own.id) != to_ledger_id(&id));
+            if with_volumes || is_gone {
                 self.world.ledger.backups.set_rule(&id, DEFAULT_KEEP);
-                // The services no longer wait for a volume that was given up.
-                self.world.ledger.writes.open_volume(&id);
             }
         }
         // A volume that began on another machine has nothing to do with the directory.

@@ -165,7 +165,6 @@ impl Operator<'_> {
             return Ok(Attempt::Made);
         }
         self.world.ledger.backups.release_node(&node, self.world.site.latest_time());
-        given_up.iter().for_each(|volume| self.world.ledger.writes.open_volume(&volume.id));
 
         if restores && let Some(volume) = self.choose(given_up) {
             self.restore(&volume.id).await?;

@@ -3,10 +3,12 @@
 use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 use serde_json::{Map, Value, json};
 
-use crate::ledger::names::{CACHE_PATH, RENAMED, to_application};
+use crate::ledger::names::{CACHE_PATH, DATABASE, RENAMED, TABLES_PATH, to_application};
 
 /// The major versions of the database. Each migrates the files of the earlier ones.
 pub(super) const MAJORS: std::ops::RangeInclusive<u32> = 15..=18;
+
+const RENAMED_DATABASE: &str = "db-2";
 
 /// The volumes that services write to, each with its service. They are mounted at `/<key>`.
 pub(super) const VOLUMES: [(&str, &str); 3] = [("data", "db"), ("wal", "db"), ("uploads", "web")];
@@ -75,6 +77,8 @@ pub(super) enum TableStorage {
     External,
     /// The directory `./data` of a host.
     Directory,
+    /// An anonymous volume of its replica.
+    Anonymous,
 }
 
 /// The files of one deployment.
@@ -84,6 +88,10 @@ pub(super) struct Project {
     pub(super) version: u32,
     /// True if the files are committed instead of applied.
     pub(super) is_in_git: bool,
+    /// The service of the database.
+    pub(super) database: &'static str,
+    /// True if it runs beside another service.
+    is_sidecar: bool,
     pub(super) storage: TableStorage,
     /// True if each volume has the `name` that it had before the deployment was renamed.
     pub(super) keeps_names: bool,
@@ -106,12 +114,15 @@ pub(super) struct Project {
 impl Project {
     pub(super) fn draw(rng: &mut StdRng, name: &'static str) -> Self {
         use TableStorage::*;
-        let storages = [Volume, Volume, Volume, Named, External, External, Directory, Directory];
-        let storage = *storages.choose(rng).expect("it has values");
+        let storages = [(Volume, 3), (Named, 1), (External, 2), (Directory, 2), (Anonymous, 2)];
+        let storage =
+            storages.choose_weighted(rng, |(_, weight)| *weight).expect("it has values").0;
         let mut project = Self {
             name,
             version: 1,
             is_in_git: storage != Directory && rng.random_bool(0.35),
+            database: DATABASE,
+            is_sidecar: rng.random_bool(0.15),
             storage,
             keeps_names: false,
             major: *MAJORS.start(),
@@ -146,7 +157,7 @@ impl Project {
     pub(super) fn change_database(&mut self, rng: &mut StdRng) {
         self.version += 1;
         self.is_broken = rng.random_bool(0.4);
-        match (rng.random_range(0..7), self.storage) {
+        match (rng.random_range(0..9), self.storage) {
             (0 | 1, _) => {
                 self.major = (self.major + 1).min(*MAJORS.end());
                 self.has_wal |= rng.random::<bool>();
@@ -155,6 +166,9 @@ impl Project {
             (3, TableStorage::Volume) => self.storage = TableStorage::RenamedVolume,
             (3, TableStorage::RenamedVolume) => self.storage = TableStorage::Volume,
             (4, _) => self.has_wal = !self.has_wal,
+            (5, _) if self.database == DATABASE => self.database = RENAMED_DATABASE,
+            (5, _) => self.database = DATABASE,
+            (6, _) => self.is_sidecar = !self.is_sidecar,
             _ => {
                 let is_disposable = !self.protection[0].is_disposable;
                 self.protection = [Protection { is_disposable, ..Protection::default() }; 3];
@@ -166,7 +180,8 @@ impl Project {
     pub(super) fn rename(&self) -> Option<Self> {
         let name =
             ["store-2", "stage-2"].into_iter().find(|name| to_application(name) == self.name)?;
-        (self.storage != TableStorage::Directory).then(|| Self { name, ..self.clone() })
+        let has_name = !matches!(self.storage, TableStorage::Directory | TableStorage::Anonymous);
+        has_name.then(|| Self { name, ..self.clone() })
     }
 
     pub(super) const fn is_pinned(&self) -> bool {
@@ -191,6 +206,7 @@ impl Project {
         match self.storage {
             TableStorage::RenamedVolume => format!("data{RENAMED}"),
             TableStorage::Directory => "./data".to_owned(),
+            TableStorage::Anonymous => format!("{}.1:{TABLES_PATH}", self.database),
             _ => "data".to_owned(),
         }
     }
@@ -216,26 +232,45 @@ impl Project {
         }
     }
 
-    /// Returns the jaco.yaml and the compose file. JSON is valid YAML.
-    pub(super) fn render(&self) -> [String; 2] {
-        let environment = json!({"VERSION": self.version.to_string()});
-        let tables = format!("{}:/data", self.name_key());
-        let mut db = json!({"image": self.name_image(self.major), "environment": environment});
-        db["volumes"] = if self.has_wal { json!([tables, "wal:/wal"]) } else { json!([tables]) };
-        if let Some(node) = &self.pinned_to {
-            db["deploy"] =
-                json!({"placement": {"constraints": [format!("node.hostname == {node}")]}});
+    /// Returns the service of the database, and its main service if it has one.
+    fn render_database(&self) -> Value {
+        let tables = match self.storage {
+            TableStorage::Anonymous => TABLES_PATH.to_owned(),
+            _ => format!("{}:{TABLES_PATH}", self.name_key()),
+        };
+        let mut services = json!({self.database: {
+            "image": self.name_image(self.major),
+            "environment": {"VERSION": self.version.to_string()},
+            "volumes": if self.has_wal { json!([tables, "wal:/wal"]) } else { json!([tables]) },
+        }});
+        if self.is_sidecar {
+            services["front"] = json!({"image": "app:1"});
+            services[self.database]["network_mode"] = json!("service:front");
         }
 
-        let mut compose = json!({"services": {"db": db}, "volumes": {}});
+        if let Some(node) = &self.pinned_to {
+            let placed = if self.is_sidecar { "front" } else { self.database };
+            services[placed]["deploy"] =
+                json!({"placement": {"constraints": [format!("node.hostname == {node}")]}});
+        }
+        services
+    }
+
+    /// Returns the jaco.yaml and the compose file. JSON is valid YAML.
+    pub(super) fn render(&self) -> [String; 2] {
+        let mut compose = json!({"services": self.render_database(), "volumes": {}});
         if self.has_uploads {
+            let mut read = vec!["uploads:/uploads:ro".to_owned()];
+            if self.storage != TableStorage::Anonymous {
+                read.push(format!("{}:{TABLES_PATH}:ro", self.name_key()));
+            }
             compose["services"]["web"] = json!({"image": "app:1", "volumes": ["uploads:/uploads"]});
-            compose["services"]["saver"] = json!({"image": "app:1", "volumes": [format!("{tables}:ro"), "uploads:/uploads:ro"]});
+            compose["services"]["saver"] = json!({"image": "app:1", "volumes": read});
         }
         if self.is_broken {
             let command = ["sh", "-c", "exit 1"];
             compose["services"]["api"] =
-                json!({"image": "app:1", "command": command, "depends_on": ["db"]});
+                json!({"image": "app:1", "command": command, "depends_on": [self.database]});
         }
 
         let mut jaco = json!({"deployment": self.name, "volumes": {}});
@@ -247,10 +282,11 @@ impl Project {
             jaco["safety_point"] = json!(true);
         }
         for (key, protection) in self.list_volumes() {
-            if !key.starts_with('.') {
+            if !key.contains('/') {
                 compose["volumes"][&key] = self.declare(&key);
             }
-            jaco["volumes"][&key] = protection.to_settings();
+            // The rules of an anonymous volume name its service, and not its replica.
+            jaco["volumes"][key.replace(".1:", ":")] = protection.to_settings();
         }
         [jaco.to_string(), compose.to_string()]
     }

@@ -277,7 +277,7 @@ impl Operator<'_> {
 
         let digest = self.publish_database(&project, 0.7);
         let name = named::<DeploymentName>(project.name);
-        let options = UpdateOptions::new().with_service(Some(named("db")));
+        let options = UpdateOptions::new().with_service(Some(named(project.database)));
         let result = self.world.site.client().update_images(&name, &options).await;
         if let Some(revision) = self.accept(result).and_then(|update| update.revision) {
             self.own.last_update = Some((name.clone(), revision, digest));
