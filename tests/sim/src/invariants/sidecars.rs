@@ -1,7 +1,7 @@
 //! Checks that a sidecar is on the node of its main service and finally shares the current container of it.
 
 use jaco_engine::testing::replay::ReplayedEntry;
-use jaco_model::model::Intent;
+use jaco_model::model::{Intent, Replica};
 use jaco_runtime::container::label;
 use jaco_state::state::State;
 
@@ -16,14 +16,21 @@ impl Invariant for SidecarPlacement {
     }
 
     fn entry(&mut self, step: &ReplayedEntry) -> Result<(), Broken> {
-        match alone(&step.after, false) {
+        // A service may become a sidecar again while its node still has the previous one. The next
+        // step removes that.
+        let has_had_main = |replica: &Replica| {
+            let earlier = step.before.replica(&replica.id);
+            let sidecar = earlier.filter(|earlier| earlier.beside.is_some());
+            sidecar.is_none_or(|sidecar| step.before.main_replica_of(sidecar).is_some())
+        };
+        match alone(&step.after, false, has_had_main) {
             Some(what) => Err(format!("entry {}: {what}", step.index)),
             None => Ok(()),
         }
     }
 
     fn end(&mut self, world: &World) -> Result<(), Broken> {
-        if let Some(what) = alone(&world.replay.newest(), true) {
+        if let Some(what) = alone(&world.replay.newest(), true, |_| true) {
             return Err(what);
         }
         for host in world.site.cluster.hosts() {
@@ -45,8 +52,8 @@ impl Invariant for SidecarPlacement {
 /// Finds a running sidecar of the current revision without a main replica on its node. With `present`, it
 /// must also be attached to the current container. After a rollback, a sidecar may be attached to an
 /// earlier container until the next step recreates it.
-fn alone(state: &State, present: bool) -> Option<String> {
-    state.replicas().filter(|r| r.intent == Intent::Run).find_map(|replica| {
+fn alone(state: &State, present: bool, selects: impl Fn(&Replica) -> bool) -> Option<String> {
+    state.replicas().filter(|r| r.intent == Intent::Run && selects(r)).find_map(|replica| {
         let attached_to = replica.beside.as_ref()?;
         let planned = state.active_service(&replica.id.deployment, &replica.id.service)?;
         let main =

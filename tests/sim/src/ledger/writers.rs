@@ -26,6 +26,10 @@ pub(crate) struct Writer {
     pub(crate) volumes: Vec<(String, PathBuf)>,
 }
 
+fn is_database(service: &str) -> bool {
+    service.trim_end_matches(RENAMED) == DATABASE
+}
+
 pub(crate) fn list_writers(site: &Site) -> Vec<Writer> {
     let mut writers = Vec::new();
     for host in site.hosts() {
@@ -42,8 +46,7 @@ pub(crate) fn list_writers(site: &Site) -> Vec<Writer> {
                     volumes.push((id, site.locate_host(host).join(location)));
                 }
             }
-            let is_database =
-                container.labels[label::SERVICE].trim_end_matches(RENAMED) == DATABASE;
+            let is_database = is_database(&container.labels[label::SERVICE]);
             let image = engine.find_image(&container.id);
             writers.push(Writer { deployment, image, host, is_database, volumes });
         }
@@ -140,8 +143,10 @@ impl Ledger {
         for (deployment, ..) in state.services_in_force() {
             let origin = state.active_revision(deployment).map(|revision| revision.origin);
             let rollout = state.deployment(deployment).and_then(|row| row.rollout.as_ref());
-            let is_rolling = rollout.is_some_and(|rollout| rollout.ended_at.is_none());
-            if is_rolling && matches!(origin, Some(RevisionOrigin::AutoRollback(_))) {
+            let rolling = rollout.filter(|rollout| rollout.ended_at.is_none());
+            let mut failed = rolling.into_iter().flat_map(|rollout| rollout.failures.keys());
+            let has_failed = failed.any(|service| is_database(service.as_str()));
+            if has_failed && matches!(origin, Some(RevisionOrigin::AutoRollback(_))) {
                 self.images.open(to_application(deployment.as_str()));
             }
         }

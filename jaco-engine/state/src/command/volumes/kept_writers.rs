@@ -61,12 +61,39 @@ pub(in crate::command) fn keep_writers(
     for name in &predecessors {
         keep_service(restored, failed, name);
     }
+    if state.follows(Rules::V0_1_4) {
+        keep_companions(restored, failed);
+    }
 
     let mut sentences = Vec::new();
     for (name, KeptWriter { data, .. }) in &kept {
         sentences.push(format!("{name} stays at the new version because it writes to {data}"));
     }
     sentences
+}
+
+/// Keeps further services until each sidecar has a main service. A kept writer may have become a
+/// sidecar, or have got another main service.
+fn keep_companions(restored: &mut RevisionContent, failed: &StoredRevision) {
+    let mut companions = BTreeSet::new();
+    while let Some(name) = find_companion(restored, failed)
+        && companions.insert(name.clone())
+    {
+        keep_service(restored, failed, &name);
+    }
+}
+
+/// Finds a sidecar whose main service is missing or a sidecar itself. Returns the one of the two
+/// that differs from the failed revision.
+fn find_companion(restored: &RevisionContent, failed: &StoredRevision) -> Option<ServiceName> {
+    restored.services.iter().find_map(|(name, service)| {
+        let main = service.schedule.beside.as_ref()?;
+        if restored.services.get(main).is_some_and(|main| main.schedule.beside.is_none()) {
+            return None;
+        }
+        let newer_main = failed.services.get(name).and_then(|own| own.schedule.beside.as_ref());
+        Some(if newer_main == Some(main) { main } else { name }.clone())
+    })
 }
 
 fn writes(content: &RevisionContent, service: &ServiceName, data: &StorageName) -> bool {
@@ -102,15 +129,15 @@ fn upgraded_data(
     let mut written = service.schedule.written_data();
     written.extend(state.volumes_of_replica(&replica.id).map(|volume| &volume.name));
 
-    match restored.services.get(&replica.id.service) {
-        Some(old)
-            if old.container == service.container
-                || old.schedule.beside != service.schedule.beside =>
-        {
-            return None;
-        }
+    let old = restored.services.get(&replica.id.service);
+    let old_main = old.and_then(|old| old.schedule.beside.as_ref());
+    if old_main != service.schedule.beside.as_ref() && !state.follows(Rules::V0_1_4) {
+        return None;
+    }
+
+    match old {
+        Some(old) if old.container == service.container => return None,
         Some(_) => {}
-        None if service.schedule.beside.is_some() => return None,
         // An added service goes, unless it has taken over the data of another service, for example
         // under a new name.
         None => {

@@ -69,6 +69,45 @@ async fn a_database_that_was_starting_when_its_node_was_lost_is_not_downgraded()
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_database_that_has_got_another_main_service_is_not_downgraded() {
+    let describe = |image: &str, sidecars: &[(&str, &str)]| {
+        let mut compose = with_image(database(&["data"]), image);
+        let services = &mut compose["services"];
+        for name in sidecars.iter().flat_map(|(sidecar, main)| [*sidecar, *main]) {
+            if name != "db" {
+                services[name] = json!({"image": "app:1"});
+            }
+        }
+        for (sidecar, main) in sidecars {
+            services[sidecar]["network_mode"] = json!(format!("service:{main}"));
+        }
+        compose
+    };
+    let beside_vpn = &[("db", "vpn")][..];
+    let others = [&[][..], &[("db", "proxy")], &[("vpn", "db")], &[("exporter", "db")]];
+
+    for (before, after) in others.into_iter().flat_map(|own| [(own, beside_vpn), (beside_vpn, own)])
+    {
+        let shop = Shop::with(&describe("postgres:15", before), &json!({})).await;
+        let mut newer = describe("postgres:16", after);
+        newer["services"]["web"] =
+            json!({"image": "app:1", "command": ["sh", "-c", "exit 1"], "depends_on": ["db"]});
+        shop.try_apply("shop", &newer, &json!({}), &[]).await.unwrap();
+        shop.wait_until("the rollback", is_rolled_back).await;
+        shop.settle().await;
+
+        let state = shop.site.state();
+        let active = state.active_revision(&name("shop")).unwrap();
+        for (service, planned) in &active.services {
+            let is_running =
+                state.replicas_of_service(&name("shop"), service).any(|r| r.is_running());
+            assert!(is_running, "{service}, from {before:?} to {after:?}");
+            assert_ne!(planned.schedule.image, "postgres:15", "from {before:?} to {after:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_rollback_to_the_oldest_revision_takes_back_what_was_weakened() {
     let shop = Shop::start().await;
     shop.client().set_setting("revision_retention", "2").await.unwrap();
