@@ -139,3 +139,17 @@ async fn the_restore_of_an_inherited_volume_asks_before_it_leaves_another_one_ou
 
     assert_asks(result, Hazard::VolumeLeftOut, "shop/data");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_renamed_deployment_is_told_of_the_data_that_its_predecessor_awaits() {
+    let mut shop = Shop::with_pages("data:/data").await;
+    shop.back_up("shop/data").await;
+    let node = shop.node_of("shop/data");
+    shop.lose(&node).await;
+    shop.give_up(&node).await;
+    shop.delete(false).await;
+
+    let applied = shop.try_apply("store", &describe("wiki", "data:/data"), &json!({}), &[]).await;
+
+    assert_warns(&applied.unwrap(), "shop/wiki has left its data in shop/data");
+}

@@ -384,9 +384,16 @@ impl<'a> Comparison<'a> {
                 return None;
             }
 
-            let record = self.find_holder(history)?;
-            let has_same_name =
-                writer.service == *access.service || key == Some(history.volume.id.key());
+            let VolumeRef { id: earlier, name, .. } = &history.volume;
+            let record = self.find_holder(history);
+            let advice = match record {
+                Some(record) => self.suggest_mount(access, record),
+                None if self.state.is_awaited_volume(name) => {
+                    format!("first run `jaco volume restore {earlier}`")
+                }
+                None => return None,
+            };
+            let has_same_name = writer.service == *access.service || key == Some(earlier.key());
             let is_same_image = self.runs_same_image(access, writer);
             let is_meant = match self.find_departure(history, writer, record)? {
                 Departure::Commit => has_same_name || is_same_image,
@@ -394,10 +401,10 @@ impl<'a> Comparison<'a> {
             };
 
             let message = format!(
-                "{id} starts empty, although {owner}/{} has left its data in {}",
-                writer.service, history.volume.id
+                "{id} starts empty, although {owner}/{} has left its data in {earlier}",
+                writer.service
             );
-            let hint = format!("if it is the same service, {}", self.suggest_mount(access, record));
+            let hint = format!("if it is the same service, {advice}");
             is_meant.then(|| Finding::new(false, Hazard::VolumeDetached, message, hint))
         })
     }
@@ -406,7 +413,7 @@ impl<'a> Comparison<'a> {
         &self,
         history: &DataHistory,
         writer: &DataWriter,
-        record: &VolumeRecord,
+        record: Option<&VolumeRecord>,
     ) -> Option<Departure> {
         let owner: &DeploymentName = &history.volume.deployment;
         let repo = self.state.find_repo_of(owner);
@@ -426,7 +433,11 @@ impl<'a> Comparison<'a> {
                 return Some(Departure::Earlier);
             }
         }
-        self.state.volume_users(record).next().is_none().then_some(Departure::Earlier)
+        let is_unused = match record {
+            Some(record) => self.state.volume_users(record).next().is_none(),
+            None => self.state.active_service(owner, &writer.service).is_none(),
+        };
+        is_unused.then_some(Departure::Earlier)
     }
 
     /// Says how an access gets an existing volume.
