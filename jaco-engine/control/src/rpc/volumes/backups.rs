@@ -226,22 +226,23 @@ pub(super) async fn change(
 
     let change = parse("change", &request.change)?;
     let id = request.volume.as_str();
-    let BackupSubject { owner, name } = identify(state, id)?;
+    let mut subject = identify(state, id)?;
+    let owner = &subject.owner;
     if change == BackupChange::Keep {
-        permit_change(who, &owner)?;
+        permit_change(who, owner)?;
     } else {
-        permit_purge(who, &owner)?;
+        permit_purge(who, owner)?;
     }
 
     let mut all = read_repositories(api, state, &[owner.to_string()]).await.backups;
     all.retain(|backup| may_read_backup(state, who, backup));
-    let has_volume =
-        |backup: &&VolumeBackup| backup.find_volume(id).or(backup.find_volume(&name)).is_some();
-    let history =
-        BackupHistory { id, name: &name, backups: all.iter().filter(has_volume).collect() };
+    let mut own = all.clone();
+    subject.select(id, &mut own);
+    let name = &subject.name;
+    let history = BackupHistory { id, name, backups: own.iter().collect() };
     let backup = match &request.backup {
         Some(prefix) => history.find(prefix)?,
-        None => history.find_newest(find_current_data(state, &name).as_ref()).ok_or_else(|| {
+        None => history.find_newest(find_current_data(state, name).as_ref()).ok_or_else(|| {
             ApiError::from_subcode(ErrorSubcode::BackupNotFound, format!("{id} has no backup"))
         })?,
     };
