@@ -66,7 +66,8 @@ impl Operator<'_> {
             // What stands in the place of missing data says nothing about the data, which may have
             // lost these writes elsewhere before its backup.
             let record = state.used_volume(&volume.name);
-            if record.is_some_and(|record| record.condition == StorageCondition::Missing) {
+            let is_missing = record.is_some_and(|row| row.condition == StorageCondition::Missing);
+            if is_missing || state.is_awaited_volume(&volume.name) {
                 continue;
             }
 

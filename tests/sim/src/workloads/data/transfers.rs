@@ -13,7 +13,7 @@ use jaco_model::model::{
 };
 use jaco_state::{
     assignment::waiting_on,
-    state::{State, Transfer},
+    state::{State, Transfer, parse_anonymous_id},
 };
 use rand::RngExt as _;
 
@@ -80,7 +80,8 @@ impl Operator<'_> {
             let mut users = state
                 .volume_records_named(&volume.name)
                 .flat_map(|record| state.volume_users(record));
-            users.next().is_none() && self.runs_under_other_name(&volume.deployment)
+            users.next().is_none()
+                && (self.runs_under_other_name(&volume.deployment) || has_successor(&state, volume))
         };
         if filled.next().is_some_and(is_left_behind) {
             installs.clear();
@@ -393,6 +394,14 @@ impl Operator<'_> {
         }
         Ok(Attempt::Made)
     }
+}
+
+/// Returns whether the service of an anonymous volume has got another one, which it keeps.
+fn has_successor(state: &State, volume: &VolumeRef) -> bool {
+    parse_anonymous_id(&volume.id).is_some_and(|(replica, _)| {
+        let mut rows = state.replica_volumes_of(&replica.deployment, &replica.service);
+        rows.any(|row| row.name != volume.name)
+    })
 }
 
 /// Returns whether the volumes of a transfer have failed over from its source meanwhile.
