@@ -49,7 +49,10 @@ async fn a_service_without_data_is_renamed_and_becomes_global_without_a_question
 #[tokio::test(start_paused = true)]
 async fn a_renamed_service_gets_its_anonymous_volume_through_a_clone() {
     for image in ["app:1", "postgres:15"] {
-        let describe = |service: &str, mounts: &[&str]| json!({"services": {service: {"image": image, "volumes": mounts}}, "volumes": {"data": {}}});
+        let describe = |service: &str, mounts: &[&str]| {
+            let services = json!({service: {"image": image, "volumes": mounts}});
+            json!({"services": services, "volumes": {"data": {}}})
+        };
         let shop = Shop::with(&describe("wiki", &["/data"]), &json!({})).await;
         shop.write("shop/data", "pages");
         shop.assert_detaches(&describe("notes", &["/data"]), "jaco volume clone").await;

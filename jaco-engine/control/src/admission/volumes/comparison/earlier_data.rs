@@ -200,8 +200,8 @@ impl<'a> Comparison<'a> {
         deleter.is_some() && deleter == self.who.map(|who| &who.identity)
     }
 
-    /// Names the command that brings back a volume that is gone, if there is one. `volume` is its id
-    /// or its name.
+    /// Names the command that brings back a volume that is gone, if there is one. `volume` is its
+    /// id or its name.
     fn suggest_recovery(&self, volume: &str) -> Option<String> {
         let is_readable =
             |copy: &&VolumeCopy| self.who.is_none_or(|who| may_read_copy(self.state, who, copy));
