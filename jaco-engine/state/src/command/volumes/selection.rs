@@ -1,5 +1,5 @@
-//! Selects the volume that services use among those of one name, and takes their replicas off the
-//! others.
+//! Selects the volume that services use among several of one name, and removes the replicas that
+//! mount the others.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -81,7 +81,7 @@ pub(super) fn select(tx: &mut Transaction<'_>, record: &VolumeRecord) {
     let is_at_hand = |other: &Arc<VolumeRecord>| {
         other.has_data() && !tx.view().is_down(&tx.view().node_name(other.volume.node))
     };
-    let former =
+    let previous =
         if others.iter().any(is_at_hand) { FormerData::Kept } else { FormerData::OutOfReach };
 
     for other in others {
@@ -92,7 +92,7 @@ pub(super) fn select(tx: &mut Transaction<'_>, record: &VolumeRecord) {
             leftovers::remove_volume(tx, name, other.volume.node);
         }
     }
-    leftovers::detach_standing_copies(tx, name, former);
+    leftovers::detach_standing_copies(tx, name, previous);
 
     let users: BTreeSet<_> =
         tx.view().volume_users(record).map(|(deployment, ..)| deployment.clone()).collect();
